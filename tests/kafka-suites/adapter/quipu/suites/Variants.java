@@ -23,11 +23,15 @@ import org.junit.jupiter.api.extension.ExtensionContext;
  * <p>A test that runs with a dedicated controller does not also run with a combined one. A parameterized test of Streams
  * runs at most twice: its first variant with the classic protocol, and its first with the protocol of streams groups. Its other
  * parameters choose stores and caches, which a broker does not see.
+ *
+ * <p>Of Streams' two threading models, the variant has the one that applications use. The other is internal to Kafka, and has a race of
+ * its own: a ConcurrentModificationException in DefaultTaskManager can end the thread that processes records.
  */
 public final class Variants implements ExecutionCondition {
     static final String COMBINED = "Type=Raft-Combined";
 
     private static final String STREAMS_TESTS = "org.apache.kafka.streams.";
+    private static final String INTERNAL_THREADS = "processingThreadsEnabled=true";
     private static final Pattern PROTOCOL = Pattern.compile("(?i)protocol\\w*=\\w+");
 
     private final Set<String> seen = ConcurrentHashMap.newKeySet();
@@ -36,6 +40,10 @@ public final class Variants implements ExecutionCondition {
     public ConditionEvaluationResult evaluateExecutionCondition(ExtensionContext context) {
         if (context.getDisplayName().contains(COMBINED) && hasDedicatedController(context)) {
             return ConditionEvaluationResult.disabled("it runs with a dedicated controller");
+        }
+
+        if (context.getDisplayName().contains(INTERNAL_THREADS)) {
+            return ConditionEvaluationResult.disabled("it runs with the threads that applications use");
         }
 
         boolean isVariant = context.getUniqueId().contains("test-template-invocation");
