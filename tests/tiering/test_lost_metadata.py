@@ -1,11 +1,15 @@
 """The metadata goes back in time, and the bucket does not."""
 
 import re
+import time
 
 from cluster import COPIES, TIERED, until
 from restores import dry_run, restore, wait_for_copy
 
 RECOVER = ["--recover-quorum", "--set=quipu.quorum.recovery.wait.ms=1000"]
+
+# With an upload interval of one second, a period has 333 ms. Merges have windows of 16 periods, of 256, and so on.
+SECOND_WINDOW_S = 256 * 0.333
 
 
 def left_out_manifest(cluster):
@@ -77,6 +81,8 @@ def test_a_backup_uploads_again_what_was_merged_after_it(tmp_path, bucket, clust
     cluster = clusters(1, bucket.url, "quipu.remote.upload.interval.ms=1000").start()
     cluster.create("t", TIERED)
 
+    # A window with fewer than eight objects is not merged, and those of the next class last 23 minutes.
+    until(lambda: time.time() % SECOND_WINDOW_S < SECOND_WINDOW_S - 30)
     for number in range(3):
         cluster.fill("t", [number])
         until(lambda number=number: number in bucket.numbers())
