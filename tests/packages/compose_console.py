@@ -20,9 +20,17 @@ def page(path):
         return ""
 
 
+def up():
+    """Starts the containers. podman-compose ends with 0 even if a port is taken."""
+    done = attempt("podman-compose", "-p", PROJECT, "-f", ROOT / "docs/compose-console.yaml", "up", "-d")
+    running = sh("podman", "ps", "--format={{.Names}}").split()
+
+    assert done.returncode == 0 and all(it.name in running for it in [*BROKERS, REGISTRY]), done.stderr[-3000:]
+
+
 def compose_file_with_a_console_shows_a_record():
     try:
-        sh("podman-compose", "-p", PROJECT, "-f", ROOT / "docs/compose-console.yaml", "up", "-d")
+        up()
         until("the console sees all brokers", lambda: "healthy: 3 brokers" in page("overview"))
 
         sh("kcat", "-b", "127.0.0.1:9094", "-P", "-t", "orders", input="from the host\n")

@@ -74,7 +74,8 @@ pub(crate) enum Resource {
     /// The virtual environment in `target/test-cluster`.
     Pytest,
     /// The machine's network interfaces. Containers add some, and Chromium then fails every
-    /// connection that it is opening, even on loopback.
+    /// connection that it is opening, even on loopback. A compose file also needs the ports that
+    /// `quipu dev` takes for its console and its registry.
     Interfaces,
     /// The installed linters and their samples.
     Linters,

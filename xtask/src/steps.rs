@@ -40,7 +40,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     // Real processes.
     waits("tests", "plain `cargo test`", WithoutIgnored(programs::cargo_test))
         .needs(&["workspace"])
-        .holds(&[DebugLock, Processors])
+        .holds(&[DebugLock, Interfaces, Processors])
         .counts(1_000),
     waits("ignored", "tests that need OpenSSL, git or clippy", Programs(programs::ignored))
         .needs(&["workspace"])
