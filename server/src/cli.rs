@@ -153,7 +153,7 @@ pub(crate) struct ServeArgs {
     pub(crate) schema_registry_listen: Option<String>,
 
     /// Start without a usable recovery point: read every log in full, and truncate it at an invalid
-    /// batch in its last segment
+    /// batch in its last segment; no effect while the file `recovery-point` is usable
     #[arg(long)]
     pub(crate) rescan: bool,
     /// Declare that the data directory is a restored snapshot of a volume, which may lack the newest

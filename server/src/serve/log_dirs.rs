@@ -134,6 +134,22 @@ fn log_recovery(found: &Recovered, options: &StoreOptions) {
         }
     }
 
+    if options.rescan && !found.lost_tail {
+        warn!(
+            "--rescan has no effect while the file recovery-point is usable. To read every log in \
+             full, stop the broker, delete that file, and start with --rescan again"
+        );
+    }
+
+    let set_aside = || found.set_aside.values().flatten();
+    if let Some(first) = set_aside().next() {
+        warn!(
+            places = set_aside().count(),
+            first = ?first.path,
+            "records are set aside; `quipu log list` shows them"
+        );
+    }
+
     for log in &found.logs {
         if let Some(damage) = &log.damage {
             warn!(log = ?log.log, "{damage}");

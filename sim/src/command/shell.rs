@@ -17,7 +17,7 @@ use crate::shell::{self, Outcome, Reach};
 const LONGEST: Duration = Duration::from_secs(120);
 
 /// A seed that takes less processor time than `LEAST_WORK` in this real time waits for a lock forever.
-const LOOK: Duration = Duration::from_secs(30);
+const LONGEST_IDLE: Duration = Duration::from_secs(30);
 const LEAST_WORK: Duration = Duration::from_millis(5);
 
 /// The words in the line of a seed whose run proves nothing.
@@ -63,14 +63,14 @@ fn wait_for_hang() -> String {
     let mut before = Duration::ZERO;
 
     loop {
-        std::thread::sleep(LOOK);
+        std::thread::sleep(LONGEST_IDLE);
         let used: Duration = clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default();
 
         if used > LONGEST {
             return format!("it has computed for {used:.0?}, and most seeds take about a second");
         }
         if used.saturating_sub(before) < LEAST_WORK {
-            return format!("it has done nothing for {LOOK:?}");
+            return format!("it has done nothing for {LONGEST_IDLE:?}");
         }
         before = used;
     }

@@ -23,7 +23,7 @@ const KNOWN_BY_BYTES: u64 = 21;
 
 /// The endings of the files that a broker rebuilds, or can do without. Damage to them excuses
 /// nothing.
-const REBUILT: [&str; 14] = [
+const REBUILT: [&str; 15] = [
     ".index",
     ".timeindex",
     ".txnindex",
@@ -31,6 +31,7 @@ const REBUILT: [&str; 14] = [
     ".holed",
     ".damaged",
     ".diverged",
+    ".stray",
     "leader-epoch-checkpoint",
     "offset-checkpoint",
     "last-crash",

@@ -353,7 +353,10 @@ fn restarted(disk: &SimDisk, rng: &mut Rng) -> (Store<SimDisk>, Recovered) {
         drop(opened);
         end(rng);
     }
-    open(disk)
+    let opened = open(disk);
+
+    assert_eq!(super::strays(disk), [""; 0], "a crash leaves none");
+    opened
 }
 
 /// Checks that the log still has what its producers are known by.

@@ -21,6 +21,7 @@ mod removed;
 mod restart;
 mod salvage;
 mod sealed;
+mod stray_segments;
 mod synced_ends;
 mod transactions;
 mod truncated_tails;
@@ -67,6 +68,11 @@ fn try_open(
 
 fn open(disk: &SimDisk) -> (Store<SimDisk>, Recovered) {
     try_open(disk, |_| {}).expect("starts")
+}
+
+/// Returns the segments that a start has set aside.
+fn strays(disk: &SimDisk) -> Vec<String> {
+    disk.paths().into_keys().filter(|path| path.ends_with(".stray")).collect()
 }
 
 fn run(store: &mut Store<SimDisk>, ops: Vec<StoreOp>) -> Stored {

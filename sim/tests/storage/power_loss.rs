@@ -300,7 +300,10 @@ fn recover(disk: &SimDisk, rng: &mut Rng) -> (Store<SimDisk>, Recovered) {
         }
     }
     disk.lose_power();
-    open(disk, true).expect("starts")
+    let opened = open(disk, true).expect("starts");
+
+    assert_eq!(super::strays(disk), [""; 0], "a crash leaves none");
+    opened
 }
 
 /// Draws an operation for a log.

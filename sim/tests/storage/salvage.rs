@@ -10,13 +10,13 @@ fn batch_bytes() -> u64 {
     batch(0, &[0], 100).size() as u64
 }
 
-fn segment(base: i64) -> String {
+pub(super) fn segment(base: i64) -> String {
     FIRST.replace("00000000000000000000", &format!("{base:020}"))
 }
 
 /// Returns the disk of a stopped broker. Its log has three segments of three batches, and starts at
 /// offset 1.
-fn stopped(seed: u64) -> SimDisk {
+pub(super) fn stopped(seed: u64) -> SimDisk {
     let disk = SimDisk::new(seed);
     let mut store = filled(&disk, 0);
 
@@ -31,7 +31,7 @@ fn stopped(seed: u64) -> SimDisk {
     disk
 }
 
-fn salvage(disk: &SimDisk, name: &str) -> Result<(Store<SimDisk>, Recovered), String> {
+pub(super) fn salvage(disk: &SimDisk, name: &str) -> Result<(Store<SimDisk>, Recovered), String> {
     try_open(disk, |options| options.salvage = vec![name.to_string()])
 }
 
@@ -97,6 +97,47 @@ fn log_stays_offline_after_a_rescan_until_it_is_restored() {
             assert_eq!(store.reader().batches(all(3, 9)).expect("no damage is left").len(), 6);
             assert!(disk.paths().keys().all(|path| !path.ends_with("needs-rescan")));
         }
+    }
+}
+
+#[test]
+fn log_stays_offline_after_a_rescan_if_it_loses_either_end() {
+    let is_offline = |slip: &dyn Fn(&SimDisk), base| {
+        let disk = rescanned(1);
+        disk.flip(&segment(3), batch_bytes() + 80, 0);
+        slip(&disk);
+
+        let names_it = |why: &String| why.contains(&segment(base));
+        (0..2).all(|_| open(&disk).1.logs[0].damage.as_ref().is_some_and(names_it))
+    };
+    let remove = |disk: &SimDisk, base| disk.remove(&segment(base)).expect("the segment");
+
+    assert!(is_offline(&|disk| remove(disk, 0), 0));
+    assert!(is_offline(&|disk| remove(disk, 6), 6));
+    assert!(is_offline(&|disk| disk.lose_from(&segment(6), batch_bytes(), false), 6));
+    assert!(is_offline(&|disk| [0, 3, 6].into_iter().for_each(|base| remove(disk, base)), 0));
+}
+
+#[test]
+fn first_segment_is_given_up_only_by_its_offset_after_a_rescan() {
+    let disk = rescanned(3);
+    disk.remove(&segment(3)).expect("the segment");
+    assert!(salvage(&disk, "orders-3").is_err_and(|why| why.contains("`--salvage orders-3:6`")));
+
+    let (_, found) = salvage(&disk, "orders-3:6").expect("starts");
+    assert_eq!(found.logs[0].start..found.logs[0].end, Offset(6)..Offset(9));
+}
+
+#[test]
+fn restored_log_is_rescanned_until_a_recovery_point_has_room() {
+    let disk = rescanned(3);
+    disk.flip(&segment(3), batch_bytes() + 80, 0);
+
+    disk.set_room(Some(disk.used()));
+    for _ in 0..2 {
+        let (_, found) = open(&disk);
+        assert_eq!(found.logs[0].start..found.logs[0].end, Offset(3)..Offset(9));
+        assert!(disk.paths().keys().any(|path| path.ends_with(".needs-rescan")));
     }
 }
 

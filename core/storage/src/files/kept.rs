@@ -1,5 +1,5 @@
-//! Records that were set aside: truncated tails, damaged journals, and whole logs. Only an operator
-//! removes them.
+//! Records that were set aside: truncated tails, damaged journals, stray segments, and whole logs.
+//! Only an operator removes them.
 
 use std::collections::BTreeSet;
 
@@ -13,11 +13,14 @@ use crate::ops::KeptRecords;
 /// The number of bytes that are compared at once.
 const CHUNK: usize = 256 << 10;
 
-/// Returns whether a file has truncated bytes that may have been acknowledged.
+/// The endings of the files that are kept.
+const SUFFIXES: [&str; 4] = [".holed", ".damaged", ".diverged", names::STRAY];
+
+/// Returns whether a file has bytes that were taken out of a log, and may have been acknowledged.
 pub fn is_tail(name: &str) -> bool {
     let is_own =
         name.starts_with(|c: char| c.is_ascii_digit()) || name.starts_with("append-journal");
-    is_own && [".holed", ".damaged", ".diverged"].iter().any(|suffix| name.ends_with(suffix))
+    is_own && SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
 }
 
 /// Returns whether a file is a segment.

@@ -27,9 +27,9 @@ pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 /// The marker file of a log whose offsets may have gaps, because compaction has removed batches
 /// here or on its leader.
 pub(crate) const COMPACTED: &str = "compacted";
-/// The marker file of a log in which a rescan has found damage, and which the recovery point
-/// therefore lacks.
-pub(crate) const NEEDS_RESCAN: &str = "needs-rescan";
+/// The suffix of the marker file of a log in which a rescan has found damage, and which the recovery
+/// point therefore lacks.
+pub(crate) const NEEDS_RESCAN: &str = ".needs-rescan";
 /// The suffix of the file that is named after the gap bound of a log. It must end with [`TMP`].
 const GAP_BOUND: &str = ".gaps.tmp";
 /// The suffix of a segment that compaction writes, until it is in its place.
@@ -43,6 +43,8 @@ const TAILS: [(TailKind, &str); 4] = [
 ];
 /// The suffix of a file or directory that is being removed.
 pub(crate) const DELETED: &str = ".deleted";
+/// The suffix of a segment that a start has found beside those of its log.
+pub(crate) const STRAY: &str = ".stray";
 /// The suffix of the directory of a log that is set aside.
 pub(crate) const ASIDE: &str = ".aside";
 /// The high watermarks of the logs (Kafka: `replication-offset-checkpoint`).
@@ -211,9 +213,34 @@ pub(crate) fn doubtful_appends(dir: &str, from: Offset, to: Offset) -> String {
     format!("{dir}/{:020}-{:020}.journal.holed", from.0, to.0)
 }
 
-/// Returns the path of the marker file of a log that each start must read completely.
-pub(crate) fn needs_rescan(dir: &str) -> String {
-    format!("{dir}/{NEEDS_RESCAN}")
+/// Where the files of a log began and ended when a rescan found damage in it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RescanMarker {
+    /// The base offset of the first segment.
+    pub(crate) first: Offset,
+    /// The base offset of the last segment.
+    pub(crate) last: Offset,
+    /// The length of the last segment.
+    pub(crate) last_bytes: u64,
+}
+
+/// Returns the path of the empty file that marks a log which each start must read completely:
+/// `<first>-<last>-<last bytes>.needs-rescan`.
+pub(crate) fn rescan_marker(dir: &str, marker: RescanMarker) -> String {
+    let RescanMarker { first, last, last_bytes } = marker;
+
+    format!("{dir}/{:020}-{:020}-{last_bytes}{NEEDS_RESCAN}", first.0, last.0)
+}
+
+fn parse_rescan_marker(stem: &str) -> Option<RescanMarker> {
+    let (first, rest) = stem.split_once('-')?;
+    let (last, bytes) = rest.split_once('-')?;
+
+    Some(RescanMarker {
+        first: number(first)?,
+        last: number(last)?,
+        last_bytes: bytes.parse().ok()?,
+    })
 }
 
 /// Returns the path of the marker file of a compacted log.
@@ -244,7 +271,7 @@ pub(crate) enum Named {
     /// The marker file of a compacted log.
     Compacted,
     /// The marker file of a log that each start must read completely.
-    NeedsRescan,
+    NeedsRescan(RescanMarker),
     /// The gap bound of a compacted log.
     GapBound(Offset),
     /// A file whose writing was not finished.
@@ -259,8 +286,8 @@ pub(crate) fn parse(name: &str) -> Option<Named> {
     if name == COMPACTED {
         return Some(Named::Compacted);
     }
-    if name == NEEDS_RESCAN {
-        return Some(Named::NeedsRescan);
+    if let Some(stem) = name.strip_suffix(NEEDS_RESCAN) {
+        return parse_rescan_marker(stem).map(Named::NeedsRescan);
     }
     if let Some(bound) = name.strip_suffix(GAP_BOUND) {
         return number(bound).map(Named::GapBound);
@@ -332,6 +359,9 @@ mod tests {
             let path = tail("d", offset, offset + 3, kind);
             assert_eq!(parse(&path[2..]), Some(Named::Tail(offset, offset + 3, kind)));
         }
+
+        let marker = RescanMarker { first: offset, last: offset + 3, last_bytes: 99 };
+        assert_eq!(parse(&rescan_marker("d", marker)[2..]), Some(Named::NeedsRescan(marker)));
 
         assert_eq!(parse(&compacted("d")[2..]), Some(Named::Compacted));
         assert_eq!(parse(&gap_bound("d", offset)[2..]), Some(Named::GapBound(offset)));

@@ -1,29 +1,22 @@
 //! Finishing the replacement of compacted segments after a crash.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use quipu_protocol::ids::Offset;
 
 use crate::disk::{Disk, DiskResult};
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::LogPoint;
-
-/// The files of a log that a start has found, as far as compaction has to do with them.
-pub(crate) struct SegmentFiles<'a> {
-    /// The segments with their lengths.
-    pub(crate) segments: &'a mut BTreeMap<Offset, u64>,
-    /// The compacted segments that are not in their places, with their numbers and lengths.
-    pub(crate) cleaned: &'a BTreeMap<(Offset, u64), u64>,
-}
+use crate::recovery::log_files::LogFiles;
 
 /// Puts the compacted segments that the recovery point names in their places, and adds the files
 /// that they have replaced to `leftovers`. If the recovery point does not name a compacted segment,
-/// the old ones count, and it is left over.
+/// the old ones count, and it is left over. Other segments that it does not name are strays.
 pub(crate) fn finish_compaction<D: Disk>(
     disk: &D,
     dir: &str,
     point: Option<&LogPoint>,
-    files: SegmentFiles<'_>,
+    files: &mut LogFiles,
     leftovers: &mut Vec<String>,
 ) -> DiskResult<()> {
     let is_moving = point.is_some_and(|point| !point.compaction.moving.is_empty());
@@ -33,7 +26,7 @@ pub(crate) fn finish_compaction<D: Disk>(
         disk.sync(&[], &[""])?;
     }
 
-    for ((base, n), bytes) in files.cleaned {
+    for ((base, n), bytes) in &files.cleaned {
         let path = names::cleaned(dir, *base, *n);
         if point.is_some_and(|point| point.compaction.moving.get(base) == Some(n)) {
             disk.rename(&path, &names::file(dir, *base, FileKind::Log))?;
@@ -52,13 +45,17 @@ pub(crate) fn finish_compaction<D: Disk>(
     let Some(point) = point else { return Ok(()) };
     let named: BTreeSet<Offset> = point.segments.iter().map(|segment| segment.span.base).collect();
     let active = named.last().copied().unwrap_or_default();
-    files.segments.retain(|base, _| {
-        let stays = *base >= active || named.contains(base);
-        if !stays {
-            leftovers.push(names::file(dir, *base, FileKind::Log));
+
+    for (base, bytes) in files.segments.extract_if(..active, |base, _| !named.contains(base)) {
+        let before = named.range(..base).next_back();
+        let was_merged = before.is_some_and(|it| point.compaction.moving.contains_key(it));
+
+        if was_merged || bytes == 0 {
+            leftovers.push(names::file(dir, base, FileKind::Log));
+        } else {
+            files.strays.push(base);
         }
-        stays
-    });
+    }
 
     Ok(())
 }

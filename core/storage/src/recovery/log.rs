@@ -14,15 +14,16 @@ use crate::error::SalvageRefusal;
 use crate::error::StorageError;
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::LogPoint;
-use crate::files::{epoch_file, gap_bound, truncated_tails};
+use crate::files::{epoch_file, gap_bound, kept, truncated_tails};
 use crate::ops::{RecoveredLog, TailKind};
-use crate::recovery::compaction::{SegmentFiles, finish_compaction};
+use crate::recovery::compaction::finish_compaction;
 use crate::recovery::error::RecoveryError;
 use crate::recovery::log_files::{
     FoundLog, LogFiles, check_last_batch, check_lengths, drop_trimmed, list_files, newest_snapshot,
     standing, truncate_preallocated,
 };
 use crate::recovery::producers::recover_producers;
+use crate::recovery::rescan_marker;
 use crate::recovery::scan_from_recovery_point::{ScannedLog, scan};
 use crate::recovery::write_times::written;
 use crate::segment::log_state::{LogState, Segment};
@@ -46,7 +47,8 @@ pub(crate) fn recover_log<D: Disk>(
 
     let mut own = Vec::new();
     let mut files = list_files(&store.shared.disk, &dir, &mut own)?;
-    found.rescan |= files.needs_rescan && found.point.is_none();
+    files.rescan_marker.take_if(|_| found.point.is_some());
+    found.rescan |= files.rescan_marker.is_some();
 
     if files.has_kept {
         store.shared.note_kept(&dir);
@@ -60,11 +62,12 @@ pub(crate) fn recover_log<D: Disk>(
     }
 
     drop_trimmed(&mut files, &found, &dir, &mut own);
-    if files.segments.is_empty() && found.trusted_point().is_none() {
+    let must_have_segments = found.point.is_some() || files.rescan_marker.is_some();
+    if files.segments.is_empty() && (found.salvage.is_some() || !must_have_segments) {
         if let Some(salvage) = found.salvage.as_ref().filter(|_| !files.tails.is_empty()) {
             return Err(salvage.refusal(SalvageRefusal::OnlyTruncatedTails { dir }).into());
         }
-        if files.has_kept {
+        if files.has_kept || !files.strays.is_empty() {
             set_aside(store, &dir)?;
         } else if !files.are_all_foreign {
             leftovers.push(dir);
@@ -72,8 +75,7 @@ pub(crate) fn recover_log<D: Disk>(
         return Ok(None);
     }
 
-    let segments = SegmentFiles { segments: &mut files.segments, cleaned: &files.cleaned };
-    finish_compaction(&store.shared.disk, &dir, found.point.as_ref(), segments, &mut own)?;
+    finish_compaction(&store.shared.disk, &dir, found.point.as_ref(), &mut files, &mut own)?;
     if let Some(point) = &found.point {
         truncate_preallocated(&store.shared.disk, &dir, point, &mut files)?;
     }
@@ -81,7 +83,8 @@ pub(crate) fn recover_log<D: Disk>(
         let expected = found
             .point
             .as_ref()
-            .and_then(|point| standing(point, &files).first().map(|span| span.base));
+            .and_then(|point| standing(point, &files).first().map(|span| span.base))
+            .or(files.rescan_marker.map(|marker| marker.first));
         salvage.check_start(expected.unwrap_or(*first), *first)?;
     }
 
@@ -89,21 +92,28 @@ pub(crate) fn recover_log<D: Disk>(
     // The files of a damaged log are left as they are.
     if recovered.is_ok() {
         leftovers.extend(own);
+        set_strays_aside(store, &dir, &files.strays)?;
     }
     if found.rescan && matches!(recovered, Err(RecoveryError::Damaged(_))) {
-        mark_for_rescan(&store.shared.disk, &dir, &files)?;
+        rescan_marker::mark(&store.shared.disk, &dir, &files)?;
     }
     or_offline(store, found, recovered).map(Some)
 }
 
-/// Makes later starts rescan a damaged log. The new recovery point has no entry for it, so they
-/// would otherwise take it for a new log, of which a crash may have left any part.
-fn mark_for_rescan<D: Disk>(disk: &D, dir: &str, files: &LogFiles) -> DiskResult<()> {
-    if !files.needs_rescan {
-        disk.create(&names::needs_rescan(dir))?;
-    }
+/// Renames the segments that are not part of a log, so that only an operator removes them.
+fn set_strays_aside<D: Disk>(store: &mut Store<D>, dir: &str, strays: &[Offset]) -> DiskResult<()> {
+    for base in strays {
+        let path = names::file(dir, *base, FileKind::Log);
 
-    disk.sync(&[], &[dir])
+        match kept::rename(&store.shared.disk, &path, &format!("{path}{}", names::STRAY)) {
+            // A full disk must not keep a broker from starting. The next start tries again.
+            Err(error) if error.is_shortage() => continue,
+            renamed => renamed?,
+        }
+        store.shared.note_kept(dir);
+        store.round.dirs.insert(dir.to_owned());
+    }
+    Ok(())
 }
 
 /// Sets the directory of a log aside that cannot be opened. The recovery point has no entry that
@@ -146,6 +156,10 @@ fn recover_files<D: Disk>(
         if !found.clean {
             check_last_batch(&store.shared.disk, dir, point, files)?;
         }
+    }
+
+    if let Some(marker) = files.rescan_marker.filter(|_| found.salvage.is_none()) {
+        rescan_marker::check_ends(dir, marker, &files.segments)?;
     }
 
     let point = found.point.as_ref();

@@ -136,6 +136,7 @@ fn recover<D: Disk>(
     let lost_ends = read(&store.synced_ends).lost().clone();
     store.sync_other_files()?;
 
+    clear_segments(&store.shared.disk, &mut leftovers)?;
     if !save_recovered_point(&mut store)? {
         spare_markers(&mut store, &mut root, &mut leftovers);
     }
@@ -316,9 +317,19 @@ fn spare_markers<D: Disk>(store: &mut Store<D>, root: &mut Root, leftovers: &mut
             store.deletions.push(Deleted::Segment { path: path.clone(), dir: dir.to_string() });
             false
         }
-        Some((_, name)) => name != names::NEEDS_RESCAN,
+        Some((_, name)) => !name.ends_with(names::NEEDS_RESCAN),
         None => true,
     });
+}
+
+/// Removes the leftover segments. Only the old recovery point shows that they were trimmed or
+/// compacted, so a start after the new one would take them for strays.
+fn clear_segments<D: Disk>(disk: &D, leftovers: &mut Vec<String>) -> DiskResult<()> {
+    let is_segment =
+        |path: &mut String| path.rsplit_once('/').is_some_and(|(_, name)| kept::is_segment(name));
+    let segments: Vec<String> = leftovers.extract_if(.., is_segment).collect();
+
+    if segments.is_empty() { Ok(()) } else { clear(disk, Root::default(), &segments) }
 }
 
 /// Removes leftover files that the recovery point no longer names. The removal is durable: if a

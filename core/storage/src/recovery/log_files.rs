@@ -10,7 +10,7 @@ use quipu_protocol::record::batch::HEADER_BYTES;
 use crate::disk::{Disk, DiskResult};
 use crate::error::StorageError;
 use crate::error::{BatchDefect, LogDamage};
-use crate::files::names::{self, FileKind, Named};
+use crate::files::names::{self, FileKind, Named, RescanMarker};
 use crate::files::recovery_point::LogPoint;
 use crate::files::zeros::are_zeros;
 use crate::files::{kept, snapshot_file};
@@ -54,8 +54,11 @@ pub(crate) struct LogFiles {
     pub(crate) known_at: Option<(Offset, LeaderEpoch)>,
     /// Whether the log is marked as compacted.
     pub(crate) compacted: bool,
-    /// Whether an earlier rescan has taken the log offline.
-    pub(crate) needs_rescan: bool,
+    /// Set if an earlier rescan has taken the log offline.
+    pub(crate) rescan_marker: Option<RescanMarker>,
+    /// The segments that are not part of the log, although nothing shows that this broker has
+    /// trimmed or compacted them. An operator may have put them back.
+    pub(crate) strays: Vec<Offset>,
     /// The gap bound. A log that an older release has opened last has none.
     pub(crate) gap_bound: Option<Offset>,
     /// The segments that compaction has written and that are not in their places, each with its
@@ -107,9 +110,9 @@ pub(crate) fn list_files<D: Disk>(
             (Some(Named::Known(at, epoch)), _) => files.known_at = Some((at, epoch)),
             (Some(Named::Snapshot(at, epoch)), _) => files.snapshots.push((at, epoch)),
             (Some(Named::Compacted), _) => files.compacted = true,
-            (Some(Named::NeedsRescan), _) => {
-                files.needs_rescan = true;
-                leftovers.push(names::needs_rescan(dir));
+            (Some(Named::NeedsRescan(marker)), _) => {
+                files.rescan_marker = Some(marker);
+                leftovers.push(format!("{dir}/{name}"));
             }
             (Some(Named::GapBound(bound)), _) => {
                 // Names are sorted, so the highest bound stays.
@@ -136,9 +139,9 @@ pub(crate) fn list_files<D: Disk>(
 }
 
 /// Drops the segments below the log start offset: those below a segment that was being removed must
-/// be removed as well. If neither a recovery point nor a removed segment says where the log starts,
-/// its first segment must begin at offset 0. Otherwise a crash or an operator has removed the
-/// segment before it, and the rest is set aside.
+/// be removed as well, unless they had left the log before. If neither a recovery point nor a removed
+/// segment says where the log starts, its first segment must begin at offset 0. Otherwise a crash or
+/// an operator has removed the segment before it, and the rest is set aside.
 pub(crate) fn drop_trimmed(
     files: &mut LogFiles,
     found: &FoundLog,
@@ -153,10 +156,18 @@ pub(crate) fn drop_trimmed(
     let (gone, kept) =
         std::mem::take(&mut files.segments).into_iter().partition(|(b, _)| *b < first || !keep_all);
     let gone: BTreeMap<Offset, u64> = gone;
-    files.has_kept |= !keep_all && gone.values().any(|bytes| *bytes > 0);
-
-    leftovers.extend(gone.keys().map(|base| names::file(dir, *base, FileKind::Log)));
     files.segments = kept;
+
+    for (base, bytes) in gone {
+        let was_being_trimmed =
+            keep_all && !found.rescan && base >= recorded && !files.trimmed.contains(&base);
+
+        if was_being_trimmed || bytes == 0 {
+            leftovers.push(names::file(dir, base, FileKind::Log));
+        } else {
+            files.strays.push(base);
+        }
+    }
 }
 
 /// Returns the segments of the recovery point that have not been trimmed since.

@@ -12,6 +12,7 @@ pub(crate) mod log_files;
 pub(crate) mod outdated_dir;
 pub(crate) mod parallel;
 pub(crate) mod producers;
+pub(crate) mod rescan_marker;
 pub(crate) mod salvage;
 pub(crate) mod scan_from_recovery_point;
 pub(crate) mod write_times;

@@ -1,0 +1,119 @@
+//! Segments that an operator puts back beside a log that no longer has them. A start keeps them.
+
+use quipu_core::disk::Disk;
+
+use super::salvage::{salvage, segment, stopped};
+use super::*;
+
+fn put(disk: &SimDisk, path: &str, bytes: &[u8]) {
+    let file = disk.create(path).expect("there is room");
+    disk.write_at(&file, 0, &[Bytes::copy_from_slice(bytes)]).expect("there is room");
+
+    let (dir, _) = path.split_once('/').expect("a directory");
+    disk.sync(&[file], &[dir]).expect("the disk works");
+}
+
+/// Trims the log to offset 6, and puts its first two segments back. Returns their bytes.
+fn trim_and_put_back(disk: &SimDisk, is_stopped: bool) -> [Vec<u8>; 2] {
+    let old = [0, 3].map(|base| disk.contents(&segment(base)).expect("the segment"));
+
+    let (mut store, _) = open(disk);
+    run(&mut store, vec![StoreOp::Trim { log: LOG, start: Offset(6) }]);
+    if is_stopped {
+        run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+    }
+
+    put(disk, &segment(0), &old[0]);
+    put(disk, &segment(3), &old[1]);
+    old
+}
+
+fn stray_bytes(disk: &SimDisk) -> Vec<Vec<u8>> {
+    strays(disk).iter().filter_map(|path| disk.contents(path)).collect()
+}
+
+#[test]
+fn segments_below_the_start_are_kept_and_listed_whenever_the_power_fails() {
+    for seed in 0..80 {
+        let disk = stopped(seed);
+        let old = trim_and_put_back(&disk, seed % 2 == 0);
+
+        disk.crash_after(seed / 2);
+        drop(try_open(&disk, |_| {}));
+        disk.calm();
+        disk.lose_power();
+
+        let (_, found) = open(&disk);
+        let listed: Vec<String> =
+            found.set_aside.into_values().flatten().map(|kept| kept.path).collect();
+
+        assert_eq!(stray_bytes(&disk), old, "seed {seed}");
+        assert_eq!(listed, strays(&disk), "seed {seed}");
+        assert_eq!(found.logs[0].start..found.logs[0].end, Offset(6)..Offset(9), "seed {seed}");
+    }
+}
+
+#[test]
+fn rescan_keeps_segments_below_the_marker_of_a_trim() {
+    let disk = stopped(1);
+    let old = trim_and_put_back(&disk, false);
+    disk.remove(&format!("{}.deleted", segment(0))).expect("the marker");
+    disk.remove("recovery-point").expect("the file");
+
+    try_open(&disk, |options| options.rescan = true).expect("starts");
+    assert_eq!(stray_bytes(&disk), old);
+}
+
+#[test]
+fn segment_between_those_of_the_log_is_kept() {
+    let disk = stopped(1);
+    put(&disk, &segment(4), b"from before a compaction");
+
+    let (store, _) = open(&disk);
+    assert_eq!(store.reader().batches(all(1, 9)).expect("no damage").len(), 8);
+
+    // Other bytes of the same name replace nothing.
+    put(&disk, &segment(4), b"from another backup");
+    drop(open(&disk));
+    assert_eq!(stray_bytes(&disk), [&b"from before a compaction"[..], b"from another backup"]);
+}
+
+#[test]
+fn rescan_takes_back_a_segment_that_a_salvage_gave_up() {
+    let disk = stopped(1);
+    let first = disk.contents(&segment(0)).expect("the segment");
+    disk.remove(&segment(0)).expect("the segment");
+    salvage(&disk, "orders-3:3").expect("starts");
+
+    put(&disk, &segment(0), &first);
+    drop(open(&disk));
+    disk.rename(&strays(&disk)[0], &segment(0)).expect("the stray");
+    disk.remove("recovery-point").expect("the file");
+
+    let (store, _) = try_open(&disk, |options| options.rescan = true).expect("starts");
+    assert_eq!(store.reader().batches(all(0, 9)).expect("no damage").len(), 9);
+}
+
+#[test]
+fn strays_outlive_their_log() {
+    let disk = stopped(1);
+    let old = trim_and_put_back(&disk, true);
+
+    let (mut store, _) = open(&disk);
+    run(&mut store, vec![StoreOp::Remove { log: LOG }, StoreOp::Checkpoint { clean: true }]);
+    drop(open(&disk));
+
+    assert_eq!(stray_bytes(&disk), old);
+}
+
+#[test]
+fn salvage_of_a_log_without_segments_keeps_its_strays() {
+    let disk = stopped(1);
+    let old = trim_and_put_back(&disk, true);
+    disk.remove(&segment(6)).expect("the segment");
+
+    salvage(&disk, "orders-3").expect("starts");
+    let kept = disk.paths().into_keys().filter(|path| path.ends_with(".log"));
+
+    assert_eq!(kept.filter_map(|path| disk.contents(&path)).collect::<Vec<_>>(), old);
+}
