@@ -443,6 +443,9 @@ pub struct RecoveredLog {
     pub truncated: Option<TruncatedTail>,
     /// Whether `--salvage` has truncated the log at `end`, in this start or an earlier one.
     pub is_salvaged: bool,
+    /// Whether a start has found the log without a record of having written it here, and the log has
+    /// not changed since. An operator may have put it back, so it may be the only copy.
+    pub is_unrecorded: bool,
     /// The end of the metadata log when this log was created here. Unknown for logs created before
     /// feature level 2.
     pub known_at: Option<(Offset, LeaderEpoch)>,

@@ -43,6 +43,8 @@ pub struct FoundLogDirs {
     pub unplaced: BTreeMap<LogId, LogDirId>,
     /// The files of logs that are placed in another directory.
     pub duplicates: Vec<(LogId, LogDirId)>,
+    /// Those of them that are [unrecorded](crate::ops::RecoveredLog::is_unrecorded).
+    pub unrecorded: Vec<(LogId, LogDirId)>,
     /// The directories that an orderly stop has closed, and that remember no earlier crash. A crash
     /// that the start reports concerns only the others.
     pub intact: Vec<LogDirId>,

@@ -332,3 +332,24 @@ fn journal_stays_if_a_full_disk_cannot_keep_its_appends() {
     let kept = disk.contents("append-journal.damaged").expect("the journal is set aside");
     assert!(kept.windows(record.len()).any(|bytes| bytes == &record[..]));
 }
+
+#[test]
+fn replay_keeps_the_batches_of_a_segment_that_was_replaced() {
+    for has_room in [true, false] {
+        let disk = SimDisk::new(1);
+        drop(journaled(&disk));
+        disk.lose_power();
+
+        let other: Vec<u8> = (0..9).flat_map(|at| batch(at, &[at], 30).to_bytes()).collect();
+        put(&disk, FIRST, &other);
+        disk.set_room((!has_room).then(|| disk.used() + 500));
+        drop(open(&disk));
+
+        let files: Vec<Vec<u8>> = disk.paths().keys().filter_map(|it| disk.contents(it)).collect();
+        let is_kept = |bytes: &[u8]| {
+            files.iter().any(|file| file.windows(bytes.len()).any(|window| window == bytes))
+        };
+
+        assert!((0..9).all(|at| is_kept(&batch(at, &[at], 30).to_bytes())), "room: {has_room}");
+    }
+}

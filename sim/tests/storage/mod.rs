@@ -25,10 +25,12 @@ mod stray_segments;
 mod synced_ends;
 mod transactions;
 mod truncated_tails;
+mod unrecorded_logs;
 mod written;
 mod written_rounds;
 
 use bytes::Bytes;
+use quipu_core::disk::Disk;
 use quipu_core::ids::LogRange;
 use quipu_core::ids::{LeaderEpoch, LogId, Offset, TopicId, WriteSequence};
 use quipu_core::record::{Batch, BatchBuilder};
@@ -68,6 +70,16 @@ fn try_open(
 
 fn open(disk: &SimDisk) -> (Store<SimDisk>, Recovered) {
     try_open(disk, |_| {}).expect("starts")
+}
+
+/// Writes a file into the directory of a log, as an operator would.
+fn put(disk: &SimDisk, path: &str, bytes: &[u8]) {
+    let (dir, _) = path.split_once('/').expect("a directory");
+    disk.create_dir(dir).expect("there is room");
+
+    let file = disk.create(path).expect("there is room");
+    disk.write_at(&file, 0, &[Bytes::copy_from_slice(bytes)]).expect("there is room");
+    disk.sync(&[file], &["", dir]).expect("the disk works");
 }
 
 /// Returns the segments that a start has set aside.

@@ -1,17 +1,7 @@
-//! Segments that an operator puts back beside a log that no longer has them. A start keeps them.
-
-use quipu_core::disk::Disk;
+//! Segments that an operator puts back beside a log that no longer has them. The broker keeps them.
 
 use super::salvage::{salvage, segment, stopped};
 use super::*;
-
-fn put(disk: &SimDisk, path: &str, bytes: &[u8]) {
-    let file = disk.create(path).expect("there is room");
-    disk.write_at(&file, 0, &[Bytes::copy_from_slice(bytes)]).expect("there is room");
-
-    let (dir, _) = path.split_once('/').expect("a directory");
-    disk.sync(&[file], &[dir]).expect("the disk works");
-}
 
 /// Trims the log to offset 6, and puts its first two segments back. Returns their bytes.
 fn trim_and_put_back(disk: &SimDisk, is_stopped: bool) -> [Vec<u8>; 2] {
@@ -116,4 +106,36 @@ fn salvage_of_a_log_without_segments_keeps_its_strays() {
     let kept = disk.paths().into_keys().filter(|path| path.ends_with(".log"));
 
     assert_eq!(kept.filter_map(|path| disk.contents(&path)).collect::<Vec<_>>(), old);
+}
+
+#[test]
+fn segment_between_those_above_the_recovery_point_keeps_its_length() {
+    let disk = SimDisk::new(1);
+    let mut store = filled(&disk, 3);
+    let batches = vec![batch(3, &[3], 100)];
+    run(&mut store, vec![StoreOp::Append { log: LOG, batches, roll: true }]);
+
+    let longer = vec![7; 5000];
+    put(&disk, &segment(1), &longer);
+
+    assert_eq!(open(&disk).1.logs[0].end, Offset(4));
+    assert_eq!(stray_bytes(&disk), [longer]);
+}
+
+#[test]
+fn running_broker_creates_no_segment_over_another() {
+    let disk = SimDisk::new(1);
+    let mut store = filled(&disk, 0);
+
+    for (at, roll) in [(0, false), (1, true)] {
+        put(&disk, &segment(at), b"put back");
+
+        let batches = vec![batch(at, &[at], 100)];
+        let stored = run(&mut store, vec![StoreOp::Append { log: LOG, batches, roll }]);
+        assert_eq!(stored.set_aside.map(|kept| kept.len() as i64), Some(at + 1));
+    }
+
+    disk.lose_power();
+    assert_eq!(open(&disk).0.reader().batches(all(0, 2)).expect("no damage").len(), 2);
+    assert_eq!(stray_bytes(&disk), [b"put back"; 2]);
 }

@@ -40,6 +40,8 @@ pub(crate) enum Doubt {
          intact"
     )]
     NotChecked,
+    #[error("the broker has no record of having written it, so it may have been put here by hand")]
+    Unrecorded,
 }
 
 /// What is known of the records in a log.

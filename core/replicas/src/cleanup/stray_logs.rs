@@ -22,7 +22,10 @@ pub(crate) fn remove_stray_log(
     found: &RecoveredLog,
 ) {
     let log = found.log;
-    let proof = prove_unneeded(metadata, replicas, found);
+    let proof = match prove_unneeded(metadata, replicas, found) {
+        Ok(_) if found.is_unrecorded => Err(Doubt::Unrecorded),
+        proof => proof,
+    };
 
     if proof.is_ok() {
         step.info(Subject::log(log).line(format!(

@@ -1,6 +1,6 @@
 //! The log directories of this broker: whether each is online, and its free space as last measured.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quipu_base::config::BrokerConfig;
@@ -15,6 +15,8 @@ pub(crate) struct LogDirs {
     all: Vec<LogDir>,
     /// The files that a start has found of logs in other directories, until it has removed them.
     pub(crate) duplicates: Vec<(LogId, LogDirId)>,
+    /// Those of them that an operator may have put there.
+    pub(crate) unrecorded: BTreeSet<(LogId, LogDirId)>,
     /// The directories that were requested for replicas which this broker does not have yet, by
     /// topic and partition. A restart forgets them.
     pub(crate) preferred: BTreeMap<(String, i32), LogDirId>,
@@ -51,14 +53,23 @@ impl LogDirs {
             state: LogDirState::Online,
             space: found.space,
         }];
-        let (dirs, duplicates) = match &found.log_dirs {
-            Some(FoundLogDirs { dirs, duplicates, .. }) => (&dirs[..], duplicates.clone()),
-            None => (&only[..], Vec::new()),
+        let (dirs, duplicates, unrecorded) = match &found.log_dirs {
+            Some(FoundLogDirs { dirs, duplicates, unrecorded, .. }) => {
+                (&dirs[..], duplicates.clone(), unrecorded.iter().copied().collect())
+            }
+            None => (&only[..], Vec::new(), BTreeSet::new()),
         };
 
         let mut all: Vec<LogDir> = dirs.iter().cloned().map(LogDir::new).collect();
         all[0].path = config.settings().log_dir();
-        LogDirs { all, duplicates, preferred: BTreeMap::new(), check_at: None, measure_at: None }
+        LogDirs {
+            all,
+            duplicates,
+            unrecorded,
+            preferred: BTreeMap::new(),
+            check_at: None,
+            measure_at: None,
+        }
     }
 
     pub(crate) fn are_several(&self) -> bool {

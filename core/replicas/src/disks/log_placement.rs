@@ -107,8 +107,10 @@ pub(crate) fn open_dirs(metadata: &Metadata, replicas: &mut Replicas, step: &mut
 /// unless a move has left them, and that log is intact.
 fn remove_duplicate(replicas: &mut Replicas, step: &mut StepContext, log: LogId, dir: LogDirId) {
     let placement = replicas.lanes.placements.get(log);
+    let is_unrecorded = replicas.dirs.unrecorded.remove(&(log, dir));
+    let has_moved = placement.is_some_and(|it| [it.target, it.former].contains(&Some(dir)));
 
-    if placement.is_some_and(|placed| [placed.target, placed.former].contains(&Some(dir))) {
+    if has_moved && !is_unrecorded {
         let is_damaged = replicas.found.logs.get(&log).is_some_and(|it| it.damage.is_some())
             || replicas.found.lost_end(log).is_some();
 

@@ -45,6 +45,7 @@ pub(super) fn recovered(log: LogId, batches: &[Batch]) -> RecoveredLog {
         damage: None,
         truncated: None,
         is_salvaged: false,
+        is_unrecorded: false,
         known_at: None,
     }
 }

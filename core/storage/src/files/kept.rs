@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quipu_protocol::ids::LogId;
+use quipu_protocol::ids::{LogId, Offset};
 
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::files::names;
@@ -84,6 +84,14 @@ fn find_in<D: Disk>(disk: &D, place: &str) -> DiskResult<Vec<KeptRecords>> {
 
 fn log_of(dir: &str) -> Option<LogId> {
     names::parse_log_dir(dir).or_else(|| Some(names::parse_aside_dir(dir)?.0))
+}
+
+/// Sets aside a segment file that is not part of its log, durably.
+pub(crate) fn rename_stray<D: Disk>(disk: &D, dir: &str, base: Offset) -> DiskResult<()> {
+    let path = names::file(dir, base, FileKind::Log);
+
+    rename(disk, &path, &format!("{path}{}", names::STRAY))?;
+    disk.sync(&[], &[dir])
 }
 
 /// Gives a file the name under which it is kept. Other bytes that have this name get a number.

@@ -150,11 +150,15 @@ pub(crate) enum FileKind {
     DeletedLog,
     /// An empty file: `--salvage` has truncated the log to the offset in the name.
     Salvaged,
+    /// An empty file: a start has found the log, which ended at the offset in the name, but no
+    /// record of having written it.
+    Unrecorded,
 }
 
 impl FileKind {
-    const ALL: [FileKind; 7] = [
+    const ALL: [FileKind; 8] = [
         FileKind::Salvaged,
+        FileKind::Unrecorded,
         FileKind::Log,
         FileKind::Index,
         FileKind::TimeIndex,
@@ -167,6 +171,7 @@ impl FileKind {
         match self {
             FileKind::Log => ".log",
             FileKind::Salvaged => ".salvaged",
+            FileKind::Unrecorded => ".unrecorded",
             FileKind::Index => ".index",
             FileKind::TimeIndex => ".timeindex",
             FileKind::Aborted => ".txnindex",

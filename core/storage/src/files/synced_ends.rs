@@ -69,10 +69,16 @@ pub(crate) fn write<D: Disk>(disk: &D, writes: Vec<SlotWrite<D>>) -> DiskResult<
 
 /// Reads up to where a log was synced, if the file says so.
 pub(crate) fn stored_end<D: Disk>(disk: &D, log: LogId) -> DiskResult<Option<Offset>> {
-    let stored = checksummed_file::read_whole(disk, names::SYNCED_ENDS)?.unwrap_or_default();
-    let entries = (0..stored.len() / SLOT_BYTES).filter_map(|slot| decode(&stored, slot));
+    let entries = stored_entries(disk)?.into_iter();
 
     Ok(entries.filter(|(of, _)| *of == log).map(|(_, synced)| synced.end).max())
+}
+
+/// Reads the entries of the file, if there is one.
+pub(crate) fn stored_entries<D: Disk>(disk: &D) -> DiskResult<Vec<(LogId, SyncedEnd)>> {
+    let stored = checksummed_file::read_whole(disk, names::SYNCED_ENDS)?.unwrap_or_default();
+
+    Ok((0..stored.len() / SLOT_BYTES).filter_map(|slot| decode(&stored, slot)).collect())
 }
 
 impl<D: Disk> SyncedEnds<D> {

@@ -116,14 +116,16 @@ fn place_longest<'a>(
 
 /// Takes the logs that are placed elsewhere out of what was found in a directory.
 fn keep_placed(found: &mut Recovered, dir: LogDirId, dirs: &mut FoundLogDirs) {
-    let FoundLogDirs { placements, unplaced, duplicates, .. } = dirs;
+    let FoundLogDirs { placements, unplaced, duplicates, unrecorded, .. } = dirs;
     let is_here = |log: &LogId| {
         let placed = placements.get(log).map(|placement| &placement.dir).or(unplaced.get(log));
         placed.is_none_or(|placed| *placed == dir)
     };
 
-    let elsewhere = found.logs.extract_if(.., |found| !is_here(&found.log));
-    duplicates.extend(elsewhere.map(|found| (found.log, dir)));
+    for elsewhere in found.logs.extract_if(.., |found| !is_here(&found.log)) {
+        duplicates.push((elsewhere.log, dir));
+        unrecorded.extend(elsewhere.is_unrecorded.then_some((elsewhere.log, dir)));
+    }
     found.lost_ends.retain(|log, _| is_here(log));
     found.unreadable.retain(|log, _| is_here(log));
 }

@@ -9,9 +9,9 @@ use quipu_protocol::ids::LogId;
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use crate::files::names::{self, FileKind};
 use crate::files::{checksummed_file, kept};
-use crate::recovery::doubtful_appends;
 use crate::recovery::journal_holes::{Appends, Holes, Segment};
 use crate::recovery::journal_reader::{self, JournalAppends};
+use crate::recovery::{doubtful_appends, overwritten_batches};
 
 /// The journals whose appends are in their segments.
 #[derive(Default)]
@@ -116,8 +116,8 @@ impl<D: Disk> Replay<'_, D> {
         let JournalAppends { durable, last, doubtful } = appends;
         let disk = self.segments.disk;
 
-        for (segment, appends) in durable {
-            let Some(file) = self.segments.open(segment)? else { continue };
+        for (segment, mut appends) in durable {
+            let Some(file) = self.open_for(segment, &mut appends)? else { continue };
             self.holes.note(segment, disk.len(&file)?, &appends);
             self.holes.note_durable(segment, &appends);
             write_again(disk, &file, &appends)?;
@@ -132,11 +132,25 @@ impl<D: Disk> Replay<'_, D> {
         Ok(())
     }
 
+    /// Returns the file of a segment, if these appends may be written to it. They become doubtful
+    /// if they would destroy other batches.
+    fn open_for(&mut self, segment: Segment, appends: &mut Appends) -> DiskResult<Option<D::File>> {
+        let Segments { disk, dirs, .. } = self.segments;
+        let (log, base) = segment;
+        let Some(file) = self.segments.open(segment)? else { return Ok(None) };
+
+        if overwritten_batches::keep(disk, &dirs[&log], base, &file, appends)? {
+            return Ok(Some(file));
+        }
+        self.doubtful.entry(segment).or_default().append(appends);
+        Ok(None)
+    }
+
     fn write_last_frames(&mut self) -> DiskResult<()> {
         let disk = self.segments.disk;
 
         for (segment, mut appends) in mem::take(&mut self.of_last_frames) {
-            let Some(file) = self.segments.open(segment)? else { continue };
+            let Some(file) = self.open_for(segment, &mut appends)? else { continue };
             let intact = self.holes.durable_bytes(segment);
 
             let after_hole = doubtful_appends::split_at_hole(disk, &file, intact, &mut appends)?;

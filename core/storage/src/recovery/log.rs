@@ -90,9 +90,9 @@ pub(crate) fn recover_log<D: Disk>(
 
     let recovered = recover_files(store, &found, &dir, &files, now, &mut own);
     // The files of a damaged log are left as they are.
-    if recovered.is_ok() {
+    if let Ok(log) = &recovered {
         leftovers.extend(own);
-        set_strays_aside(store, &dir, &files.strays)?;
+        set_strays_aside(store, &dir, &files, log)?;
     }
     if found.rescan && matches!(recovered, Err(RecoveryError::Damaged(_))) {
         rescan_marker::mark(&store.shared.disk, &dir, &files)?;
@@ -101,17 +101,24 @@ pub(crate) fn recover_log<D: Disk>(
 }
 
 /// Renames the segments that are not part of a log, so that only an operator removes them.
-fn set_strays_aside<D: Disk>(store: &mut Store<D>, dir: &str, strays: &[Offset]) -> DiskResult<()> {
-    for base in strays {
-        let path = names::file(dir, *base, FileKind::Log);
+fn set_strays_aside<D: Disk>(
+    store: &mut Store<D>,
+    dir: &str,
+    files: &LogFiles,
+    log: &RecoveredLog,
+) -> DiskResult<()> {
+    let bases: BTreeSet<Offset> = log.segments.iter().map(|segment| segment.base).collect();
+    let active = bases.last().copied().unwrap_or_default();
+    let passed = files.segments.range(..active).filter(|(_, bytes)| **bytes > 0);
+    let skipped = passed.map(|(base, _)| base).filter(|base| !bases.contains(base));
 
-        match kept::rename(&store.shared.disk, &path, &format!("{path}{}", names::STRAY)) {
+    for base in files.strays.iter().chain(skipped) {
+        match kept::rename_stray(&store.shared.disk, dir, *base) {
             // A full disk must not keep a broker from starting. The next start tries again.
             Err(error) if error.is_shortage() => continue,
             renamed => renamed?,
         }
         store.shared.note_kept(dir);
-        store.round.dirs.insert(dir.to_owned());
     }
     Ok(())
 }
@@ -189,6 +196,7 @@ fn recover_files<D: Disk>(
         store.shared.note_kept(dir);
     }
     let is_salvaged = mark_salvaged(store, found, dir, files, &scanned, leftovers)?;
+    let is_unrecorded = mark_unrecorded(store, found, dir, files, &scanned, leftovers)?;
     let tails = files.tails.iter().cloned().chain(scanned.truncated.take()).collect();
     let truncated = truncated_tails::at_end(&store.shared.disk, scanned.end, tails, leftovers);
     let log = recovered_log(found.log, start, scanned);
@@ -199,6 +207,7 @@ fn recover_files<D: Disk>(
         snapshot,
         compacted_to: compacted_to(point, log.end),
         is_salvaged,
+        is_unrecorded,
         truncated,
         known_at: files.known_at,
         ..log
@@ -224,6 +233,32 @@ fn mark_salvaged<D: Disk>(
         store.round.dirs.insert(dir.to_owned());
     }
     Ok(is_new || files.salvaged.contains(&scanned.end))
+}
+
+/// Returns whether an operator may have put a log here. The next recovery point has the log, so a
+/// file says so until this broker changes it.
+fn mark_unrecorded<D: Disk>(
+    store: &mut Store<D>,
+    found: &FoundLog,
+    dir: &str,
+    files: &LogFiles,
+    scanned: &ScannedLog,
+    leftovers: &mut Vec<String>,
+) -> DiskResult<bool> {
+    let path = |at: &Offset| names::file(dir, *at, FileKind::Unrecorded);
+    leftovers.extend(files.unrecorded.iter().filter(|at| **at != scanned.end).map(path));
+
+    let has_batches = scanned.segments.iter().any(|segment| segment.span.bytes > 0);
+    let is_new = has_batches && !found.is_recorded && found.log != LogId::METADATA;
+    if is_new {
+        match store.shared.disk.create(&path(&scanned.end)) {
+            // There is no room for a recovery point either.
+            Err(error) if error.is_shortage() => {}
+            created => drop(created?),
+        }
+        store.round.dirs.insert(dir.to_owned());
+    }
+    Ok(is_new || files.unrecorded.contains(&scanned.end))
 }
 
 /// Recovers a log whose restart was not finished. Its files are either old or empty.
@@ -322,6 +357,7 @@ fn recovered_log(log: LogId, start: Offset, scanned: ScannedLog) -> RecoveredLog
         damage: None,
         truncated: None,
         is_salvaged: false,
+        is_unrecorded: false,
         known_at: None,
     }
 }
@@ -380,7 +416,11 @@ fn offline<D: Disk>(store: &mut Store<D>, found: FoundLog, damage: &LogDamage) -
         offline: Some(why.clone()),
     };
 
-    let recovered = RecoveredLog { damage: Some(why), ..unscanned_log(found.log, &state) };
+    let recovered = RecoveredLog {
+        damage: Some(why),
+        is_unrecorded: point.is_none(),
+        ..unscanned_log(found.log, &state)
+    };
 
     let writer = LogWriter {
         has_no_files: found.point.is_none(),

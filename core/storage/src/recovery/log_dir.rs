@@ -13,7 +13,8 @@ use crate::files::election::{self, Kept};
 use crate::files::meta_properties::{self, FreshIdentity};
 use crate::files::recovery_point::{self, Ending, LogPoint, RecoveryPoint};
 use crate::files::{
-    crash_file, high_watermark_file, kept, names, origin, state_files, unreadable_records,
+    crash_file, high_watermark_file, kept, names, origin, state_files, synced_ends,
+    unreadable_records,
 };
 use crate::lanes::METADATA_DIR;
 use crate::locks::{read, write};
@@ -124,9 +125,13 @@ fn recover<D: Disk>(
     store.first_cleaned = first_cleaned(&point);
     let (election, run) = open_election(&mut store)?;
 
+    let written = if clean { Vec::new() } else { synced_ends::stored_entries(&store.shared.disk)? };
+    let written: BTreeSet<LogId> = written.into_iter().map(|(log, _)| log).collect();
+
     let found = pair(&root, point).into_iter().map(|(log, dir, point)| {
         let salvage = salvaged.get(&log).cloned();
-        FoundLog { log, dir, point, clean, rescan, salvage }
+        let is_recorded = point.is_some() || written.contains(&log);
+        FoundLog { log, dir, point, is_recorded, clean, rescan, salvage }
     });
     let RecoveredLogs { logs, mut leftovers } = recover_logs(&mut store, found.collect(), now)?;
 

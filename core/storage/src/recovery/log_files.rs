@@ -26,6 +26,8 @@ pub(crate) struct FoundLog {
     pub(crate) log: LogId,
     pub(crate) dir: Option<String>,
     pub(crate) point: Option<LogPoint>,
+    /// Whether the recovery point or `synced-ends` shows that this directory has had the log.
+    pub(crate) is_recorded: bool,
     /// Whether the last shutdown was orderly.
     pub(crate) clean: bool,
     /// Whether there is no usable recovery point, so that the whole log must be read.
@@ -72,6 +74,8 @@ pub(crate) struct LogFiles {
     pub(crate) has_kept: bool,
     /// The offsets at which `--salvage` has truncated the log.
     pub(crate) salvaged: Vec<Offset>,
+    /// The offsets at which the log ended when a start found no record of it.
+    pub(crate) unrecorded: Vec<Offset>,
     /// Whether the directory holds only what other programs have made. Its name may look like a
     /// log's by chance.
     pub(crate) are_all_foreign: bool,
@@ -106,6 +110,7 @@ pub(crate) fn list_files<D: Disk>(
             (Some(Named::File(at, FileKind::Producers)), _) => files.producers.push(at),
             (Some(Named::File(base, FileKind::Aborted)), _) => files.aborted.push(base),
             (Some(Named::File(at, FileKind::Salvaged)), _) => files.salvaged.push(at),
+            (Some(Named::File(at, FileKind::Unrecorded)), _) => files.unrecorded.push(at),
             (Some(Named::Epochs), bytes) => files.epochs = bytes,
             (Some(Named::Known(at, epoch)), _) => files.known_at = Some((at, epoch)),
             (Some(Named::Snapshot(at, epoch)), _) => files.snapshots.push((at, epoch)),

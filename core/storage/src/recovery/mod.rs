@@ -10,6 +10,7 @@ pub(crate) mod log;
 pub(crate) mod log_dir;
 pub(crate) mod log_files;
 pub(crate) mod outdated_dir;
+pub(crate) mod overwritten_batches;
 pub(crate) mod parallel;
 pub(crate) mod producers;
 pub(crate) mod rescan_marker;

@@ -67,7 +67,8 @@ pub(crate) fn scan<D: Disk>(
 
         if let Some(file) = read.file {
             touched.push(Touched { file, from, to: scanned.bytes() });
-        } else if next.is_some() && !found.clean && torn.is_none() {
+        } else if next.is_some() && !found.clean && *base == scanned.active_base() && torn.is_none()
+        {
             // The truncation at its end may not be durable. If a power loss reverted it, later
             // segments could be lost.
             let file = store.shared.disk.open(&names::file(dir, *base, FileKind::Log))?;

@@ -149,6 +149,7 @@ mod tests {
             damage: None,
             truncated: None,
             is_salvaged: false,
+            is_unrecorded: false,
             known_at: None,
         });
         let mut shorter = found.clone();

@@ -15,6 +15,7 @@ mod offline_logs;
 mod old_backup;
 mod old_copy;
 mod paused_majority;
+mod put_back;
 mod recovered_quorum;
 mod restored_disk;
 mod secured;

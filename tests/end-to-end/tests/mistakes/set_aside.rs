@@ -111,7 +111,7 @@ pub(crate) fn produce_again(cluster: &ManualCluster, id: i32, kept: &Path, topic
     assert_eq!(produced.code, 0, "{produced:?}");
 }
 
-fn log_command(verb: &str, paths: &[&Path]) -> Told {
+pub(crate) fn log_command(verb: &str, paths: &[&Path]) -> Told {
     Told::of(quipu().args(["log", verb]).args(paths))
 }
 

@@ -13,6 +13,7 @@ use quipu_end_to_end::kafka::{Admin, Record, send_all, until};
 use quipu_end_to_end::line::Line;
 use quipu_end_to_end::manual_cluster::ManualCluster;
 
+use super::put_back::{five_records_are_kept, log_in};
 use super::{THREE, has, write};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -184,4 +185,27 @@ fn unfinished_move_is_kept_when_its_source_fails() {
         let segment = fs::read(kept.join("00000000000000000000.log")).unwrap();
         assert!(String::from_utf8_lossy(&segment).contains("record 0"), "{kept:?}");
     }
+}
+
+#[test]
+fn log_that_is_put_back_on_its_former_disk_is_kept() {
+    let mut cluster = ManualCluster::new(1, &[]);
+    start(&mut cluster, &[]);
+    let bootstrap = cluster.bootstrap(&[ID]);
+    Admin::new(&bootstrap).create_placed("orders", &[&[ID]], &[]).unwrap();
+    write(&bootstrap, "orders", 0..5);
+    move_to(&mut cluster, "orders", 1);
+    move_to(&mut cluster, "orders", 2);
+    cluster.stop(ID);
+
+    let log = log_in(&disk(&cluster, 2));
+    let saved = cluster.home(ID).with_extension("saved");
+    fs::rename(&log, &saved).unwrap();
+    start(&mut cluster, &["--salvage", "orders-0"]);
+    write(&bootstrap, "orders", 0..9);
+    cluster.stop(ID);
+
+    fs::rename(&saved, disk(&cluster, 1).join(log.file_name().unwrap())).unwrap();
+    start(&mut cluster, &[]);
+    five_records_are_kept(&disk(&cluster, 1));
 }

@@ -1,0 +1,75 @@
+//! An operator moves the only copy of a log to a place where the broker has no use for it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use quipu_end_to_end::kafka::until;
+use quipu_end_to_end::manual_cluster::{PATIENCE, copy_over};
+
+use super::damaged_tail::{TOPIC, first_segment};
+use super::forgetful_disks::health_says;
+use super::set_aside::{listed, log_command};
+use super::{THREE, create, done, single, three, write};
+
+#[test]
+fn restored_log_of_a_deleted_topic_is_kept() {
+    let mut cluster = single(&[]);
+    let home = cluster.home(1);
+    create(&cluster, TOPIC, &[1]);
+    write(&cluster.bootstrap(&[1]), TOPIC, 0..5);
+    cluster.stop(1);
+
+    let log = log_in(&home);
+    let backup = home.with_extension("backup");
+    copy_over(&log, &backup);
+
+    cluster.start(1, &[]);
+    cluster.in_sync(&[1]);
+    done(&cluster, &[1], &["topic", "delete", TOPIC]);
+    cluster.stop(1);
+    fs::rename(&backup, &log).expect("the log is gone");
+
+    // The second time, the operator has taken the ending off its name.
+    for _ in 0..2 {
+        cluster.start(1, &[]);
+        let kept = five_records_are_kept(&home);
+
+        cluster.stop(1);
+        fs::rename(kept, &log).expect("it is renamed");
+    }
+}
+
+#[test]
+fn log_on_the_wrong_broker_is_kept() {
+    let (mut cluster, voters) = three(&[]);
+    let flags = ["--voters", voters.as_str()];
+    create(&cluster, TOPIC, &[1]);
+    write(&cluster.bootstrap(&THREE), TOPIC, 0..5);
+
+    cluster.stop(1);
+    let log = log_in(&cluster.home(1));
+    let misplaced = cluster.home(2).join(log.file_name().expect("a name"));
+    fs::rename(&log, misplaced).expect("it is moved");
+    cluster.start(1, &flags);
+    health_says(&cluster, &[1], "the log is offline");
+
+    cluster.stop(2);
+    cluster.start(2, &flags);
+    five_records_are_kept(&cluster.home(2));
+    health_says(&cluster, &THREE, "broker 2 has set aside logs that may be the only copy");
+}
+
+/// Returns the directory of the topic's log.
+pub(crate) fn log_in(home: &Path) -> PathBuf {
+    first_segment(home).parent().expect("a directory").to_owned()
+}
+
+/// Waits until one log is set aside, checks its records, and returns its path.
+pub(crate) fn five_records_are_kept(home: &Path) -> PathBuf {
+    until("the log is set aside", PATIENCE, || listed(home).len() == 1);
+    let kept = listed(home).remove(0);
+    let printed = log_command("print", &[&kept]);
+
+    assert!((0..5).all(|it| printed.text.contains(&format!("record {it}"))), "{printed:?}");
+    kept
+}
