@@ -139,3 +139,28 @@ fn running_broker_creates_no_segment_over_another() {
     assert_eq!(open(&disk).0.reader().batches(all(0, 2)).expect("no damage").len(), 2);
     assert_eq!(stray_bytes(&disk), [b"put back"; 2]);
 }
+
+#[test]
+fn running_broker_removes_only_the_segments_of_a_log() {
+    let restart = || StoreOp::Restart { log: LOG, at: Offset(50), epoch: None };
+    let cases = [
+        (3, vec![StoreOp::Remove { log: LOG }]),
+        (0, vec![StoreOp::Remove { log: LOG }]),
+        (3, vec![restart()]),
+        (0, vec![restart()]),
+        (0, vec![append(0, 100)]),
+        (3, vec![StoreOp::BeginCopy { log: LOG }, StoreOp::FinishCopy { log: LOG }]),
+    ];
+
+    for (case, (batches, ops)) in cases.into_iter().enumerate() {
+        let disk = SimDisk::new(1);
+        let mut store = filled(&disk, batches);
+        put(&disk, &segment(20), b"put back");
+
+        assert!(run(&mut store, ops).failed.is_empty());
+        run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+        drop(open(&disk));
+
+        assert_eq!(stray_bytes(&disk), [b"put back"], "case {case}");
+    }
+}

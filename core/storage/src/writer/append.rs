@@ -7,12 +7,12 @@ use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::record::batch::PREFIX_BYTES;
 
-use crate::disk::{Disk, DiskError, DiskResult};
+use crate::disk::{Disk, DiskError};
 use crate::error::ReadError;
 use crate::error::{LogDirFailure, StoreError};
+use crate::files::gap_bound;
 use crate::files::journal_frames::SegmentWrite;
 use crate::files::names::{self, FileKind};
-use crate::files::{gap_bound, kept};
 use crate::locks::{read, write};
 use crate::options::MAX_BATCHES;
 use crate::segment::file_cache::SegmentKey;
@@ -46,6 +46,8 @@ impl<D: Disk> Store<D> {
             return Ok(());
         }
 
+        self.set_strays_aside(log)?;
+
         let view = read(&self.writer(log).state).view(log, 0);
         let disk = self.shared.disk.clone();
         let made =
@@ -62,19 +64,6 @@ impl<D: Disk> Store<D> {
         self.round.dirs.insert(String::new());
         self.new_file(view.key, view.dir, file);
         Ok(())
-    }
-
-    /// Creates the file of a new segment. If an operator has put one of that name there, it is set
-    /// aside.
-    fn create_segment(&mut self, dir: &str, base: Offset) -> DiskResult<D::File> {
-        let disk = self.shared.disk.clone();
-        let path = names::file(dir, base, FileKind::Log);
-
-        if disk.written_at(&path).is_ok() && disk.len(&disk.open(&path)?)? > 0 {
-            kept::rename_stray(&disk, dir, base)?;
-            self.note_kept(dir);
-        }
-        disk.create(&path)
     }
 
     fn new_file(&mut self, key: SegmentKey, dir: Arc<str>, file: D::File) {

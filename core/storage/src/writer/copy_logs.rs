@@ -38,6 +38,7 @@ impl<D: Disk> Store<D> {
         self.tidy(&[log], RunState::Stopping)?;
         self.sync_everything()?;
 
+        self.set_strays_aside(log)?;
         let writer = self.take_writer(log);
         let (dir, interval) = {
             let state = read(&writer.state);

@@ -24,6 +24,7 @@ pub mod round_pipeline;
 pub(crate) mod shared_point;
 pub(crate) mod snapshots;
 pub mod store;
+pub(crate) mod stray_segments;
 pub(crate) mod sync;
 pub mod sync_depth;
 pub(crate) mod trim;

@@ -42,6 +42,13 @@ impl Replacements {
         self.replaced.extract_if(.., |replaced| replaced.log == log).collect()
     }
 
+    /// Returns the segments of a log that were merged into others, and still have their files.
+    pub(crate) fn merged_in(&self, log: LogId) -> impl Iterator<Item = Offset> + '_ {
+        let of_log = self.replaced.iter().filter(move |replaced| replaced.log == log);
+
+        of_log.flat_map(|replaced| replaced.merged.iter().copied())
+    }
+
     /// Returns whether a compacted segment is to take the place of one with appends in the journal.
     pub(crate) fn replace_any_in<F: Clone>(&self, journal: &AppendJournal<F>) -> bool {
         self.replaced.iter().any(|new| {

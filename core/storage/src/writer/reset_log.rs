@@ -58,6 +58,7 @@ impl<D: Disk> Store<D> {
         // recovery point changes.
         self.sync_everything()?;
         for (log, new) in &logs {
+            self.set_strays_aside(*log)?;
             self.writer(*log).pending_reset = Some(PendingReset::Due(*new));
         }
 
