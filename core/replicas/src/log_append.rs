@@ -61,6 +61,7 @@ impl Replicas {
         let before = partition.log.end();
 
         partition.appended_at = metadata.position().0;
+        partition.is_unrecorded = false;
         let appended = partition.log.append(&mut batch, &context, &mut self.tails);
         if let Role::Leads(leading) = &mut partition.role {
             leading.appended(step.now.mono, before);
@@ -86,6 +87,7 @@ impl Replicas {
             self.partitions.get_mut(&log).expect("an append to a partition that is here");
         let appended = partition.log.follow(batch, shape, step.now.wall, &mut self.tails)?;
         partition.appended_at = metadata.position().0;
+        partition.is_unrecorded = false;
 
         let truncations = partition.log.truncations();
         let start = partition.log.start();

@@ -43,6 +43,8 @@ pub struct Replica {
     /// The end of the committed metadata when the last record was appended. A broker that has
     /// registered since has restarted, and its disk may have lost that record.
     pub(crate) appended_at: Offset,
+    /// Whether an operator may have put the log here, and nothing was appended since.
+    pub(crate) is_unrecorded: bool,
     /// During an upgrade, the replicas of which one must stay before this log may be deleted.
     pub(crate) successors: Option<Vec<BrokerId>>,
 
@@ -85,6 +87,7 @@ impl Replica {
             copy: None,
             heard: (Offset(0), Offset(0)),
             appended_at: Offset(0),
+            is_unrecorded: false,
             successors: None,
             waiters: Waiters::default(),
             local: Waiters::default(),

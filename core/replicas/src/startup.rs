@@ -237,6 +237,7 @@ fn open_found(
     }
 
     replica.appended_at = replicas.metadata_end_at_start();
+    replica.is_unrecorded = found.is_unrecorded;
     roles::open(metadata, replicas, step, replica);
 
     let met_before = replicas.found.unreadable.remove(&id);

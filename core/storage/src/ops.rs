@@ -443,8 +443,8 @@ pub struct RecoveredLog {
     pub truncated: Option<TruncatedTail>,
     /// Whether `--salvage` has truncated the log at `end`, in this start or an earlier one.
     pub is_salvaged: bool,
-    /// Whether a start has found the log without a record of having written it here, and the log has
-    /// not changed since. An operator may have put it back, so it may be the only copy.
+    /// Whether a start has found records without a sign that they were written here, and the log has
+    /// not changed since. An operator may have put them back, so they may be the only copy.
     pub is_unrecorded: bool,
     /// The end of the metadata log when this log was created here. Unknown for logs created before
     /// feature level 2.

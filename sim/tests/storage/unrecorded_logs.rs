@@ -58,3 +58,21 @@ fn log_is_recorded_once_it_has_grown() {
     assert!(!is_unrecorded(&disk));
     assert!(disk.paths().keys().all(|path| !path.ends_with(".unrecorded")));
 }
+
+#[test]
+fn tail_is_unrecorded_if_it_is_older_than_the_last_run() {
+    for (written, expected) in [(1_000, true), (3_000, false)] {
+        let disk = SimDisk::new(1);
+        run(&mut filled(&disk, 3), vec![StoreOp::Checkpoint { clean: true }]);
+        disk.set_clock(Timestamp(2_000));
+        drop(open(&disk));
+
+        let mut longer = disk.contents(FIRST).expect("the segment");
+        longer.extend(batch(3, &[3], 100).to_bytes());
+        disk.set_clock(Timestamp(written));
+        put(&disk, FIRST, &longer);
+
+        disk.set_clock(Timestamp(4_000));
+        assert_eq!([is_unrecorded(&disk), is_unrecorded(&disk)], [expected; 2]);
+    }
+}

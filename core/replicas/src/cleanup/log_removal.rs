@@ -27,8 +27,8 @@ pub(crate) enum Doubt {
     #[error("it is newer than the metadata, which is probably an older copy")]
     NewerThanMetadata,
     #[error(
-        "it was not compared with a leader since an election or a recovery of the quorum that may \
-         have lost records"
+        "it was not compared with a leader since it was put here, or since an election or a \
+         recovery of the quorum that may have lost records"
     )]
     NotCompared,
     #[error("no replica of its partition is known to have all records")]
@@ -51,6 +51,8 @@ pub(crate) struct Contents {
     /// A leader epoch in which the leader had all of them.
     pub(crate) compared_in: Option<LeaderEpoch>,
     pub(crate) is_offline: bool,
+    /// Whether an operator may have put them here.
+    pub(crate) is_unrecorded: bool,
     /// See [`successors`].
     pub(crate) successors: Option<Vec<BrokerId>>,
 }
@@ -70,15 +72,20 @@ impl Contents {
             last_epoch: log.epochs().last().filter(|_| log.start() < log.end()).map(|it| it.epoch),
             compared_in: is_compared.then_some(replica.epoch),
             is_offline: replica.is_offline(),
+            is_unrecorded: replica.is_unrecorded,
             successors: replica.successors.clone(),
         }
     }
 
-    /// Returns whether a leader was elected that may lack committed records of this log.
+    /// Returns whether the leader may lack committed records of this log: it was elected without
+    /// them, or they were put here and not compared yet.
     pub(crate) fn may_be_left_behind(&self, image: &MetadataImage, log: LogId) -> bool {
         let since = image.complete_since(log).max(image.safeguards().doubted_leader(log));
 
-        self.last_epoch.is_some() && self.last_epoch.max(self.compared_in) < Some(since)
+        let is_unseen = self.is_unrecorded && self.compared_in.is_none();
+
+        self.last_epoch.is_some()
+            && (is_unseen || self.last_epoch.max(self.compared_in) < Some(since))
     }
 
     /// Proves that the other brokers have taken these records over.

@@ -93,6 +93,7 @@ fn prove_unneeded(metadata: &Metadata, replicas: &Replicas, found: &RecoveredLog
         last_epoch,
         compared_in: None,
         is_offline: found.damage.is_some(),
+        is_unrecorded: found.is_unrecorded,
         // A broker that was away cannot tell a move from a lowered replication factor.
         successors: replicas.found.has_unreviewed_logs.then(Vec::new),
     };

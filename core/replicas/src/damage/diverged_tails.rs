@@ -3,7 +3,8 @@
 //! A diverging tail was never committed, unless the other disks have lost it without a trace and
 //! elected a leader while this broker was away. Only a restart can bring such a loss to light. So
 //! the tail is kept in a file and reported if the leader has restarted since it was written, or if
-//! an unclean election or a recovery of the quorum may have given it up.
+//! an unclean election or a recovery of the quorum may have given it up, or if an operator may have
+//! put it here.
 
 use std::ops::Range;
 

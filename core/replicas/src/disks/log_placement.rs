@@ -108,9 +108,12 @@ pub(crate) fn open_dirs(metadata: &Metadata, replicas: &mut Replicas, step: &mut
 fn remove_duplicate(replicas: &mut Replicas, step: &mut StepContext, log: LogId, dir: LogDirId) {
     let placement = replicas.lanes.placements.get(log);
     let is_unrecorded = replicas.dirs.unrecorded.remove(&(log, dir));
-    let has_moved = placement.is_some_and(|it| [it.target, it.former].contains(&Some(dir)));
 
-    if has_moved && !is_unrecorded {
+    // The copy that a move is writing may be too new for any record of it.
+    let is_target = placement.is_some_and(|it| it.target == Some(dir));
+    let is_former = placement.is_some_and(|it| it.former == Some(dir));
+
+    if is_target || is_former && !is_unrecorded {
         let is_damaged = replicas.found.logs.get(&log).is_some_and(|it| it.damage.is_some())
             || replicas.found.lost_end(log).is_some();
 

@@ -25,6 +25,7 @@ use crate::recovery::log_files::{
 use crate::recovery::producers::recover_producers;
 use crate::recovery::rescan_marker;
 use crate::recovery::scan_from_recovery_point::{ScannedLog, scan};
+use crate::recovery::unrecorded_logs;
 use crate::recovery::write_times::written;
 use crate::segment::log_state::{LogState, Segment};
 use crate::writer::log_writer::LogWriter;
@@ -171,6 +172,7 @@ fn recover_files<D: Disk>(
 
     let point = found.point.as_ref();
     let snapshot = newest_snapshot(&store.shared.disk, dir, files, point, leftovers)?;
+    let has_older_tail = unrecorded_logs::has_older_tail(&store.shared.disk, found, dir, files);
     let mut scanned = scan(store, found, dir, files)?;
     leftovers.extend(unused_aborted(dir, files, &scanned));
 
@@ -196,7 +198,12 @@ fn recover_files<D: Disk>(
         store.shared.note_kept(dir);
     }
     let is_salvaged = mark_salvaged(store, found, dir, files, &scanned, leftovers)?;
-    let is_unrecorded = mark_unrecorded(store, found, dir, files, &scanned, leftovers)?;
+
+    let has_grown = scanned.end > point.map_or(start, |point| point.end);
+    let is_new =
+        has_grown && (!found.is_recorded || has_older_tail) && found.log != LogId::METADATA;
+    let is_unrecorded = unrecorded_logs::mark(store, dir, files, scanned.end, is_new, leftovers)?;
+
     let tails = files.tails.iter().cloned().chain(scanned.truncated.take()).collect();
     let truncated = truncated_tails::at_end(&store.shared.disk, scanned.end, tails, leftovers);
     let log = recovered_log(found.log, start, scanned);
@@ -233,32 +240,6 @@ fn mark_salvaged<D: Disk>(
         store.round.dirs.insert(dir.to_owned());
     }
     Ok(is_new || files.salvaged.contains(&scanned.end))
-}
-
-/// Returns whether an operator may have put a log here. The next recovery point has the log, so a
-/// file says so until this broker changes it.
-fn mark_unrecorded<D: Disk>(
-    store: &mut Store<D>,
-    found: &FoundLog,
-    dir: &str,
-    files: &LogFiles,
-    scanned: &ScannedLog,
-    leftovers: &mut Vec<String>,
-) -> DiskResult<bool> {
-    let path = |at: &Offset| names::file(dir, *at, FileKind::Unrecorded);
-    leftovers.extend(files.unrecorded.iter().filter(|at| **at != scanned.end).map(path));
-
-    let has_batches = scanned.segments.iter().any(|segment| segment.span.bytes > 0);
-    let is_new = has_batches && !found.is_recorded && found.log != LogId::METADATA;
-    if is_new {
-        match store.shared.disk.create(&path(&scanned.end)) {
-            // There is no room for a recovery point either.
-            Err(error) if error.is_shortage() => {}
-            created => drop(created?),
-        }
-        store.round.dirs.insert(dir.to_owned());
-    }
-    Ok(is_new || files.unrecorded.contains(&scanned.end))
 }
 
 /// Recovers a log whose restart was not finished. Its files are either old or empty.

@@ -13,8 +13,7 @@ use crate::files::election::{self, Kept};
 use crate::files::meta_properties::{self, FreshIdentity};
 use crate::files::recovery_point::{self, Ending, LogPoint, RecoveryPoint};
 use crate::files::{
-    crash_file, high_watermark_file, kept, names, origin, state_files, synced_ends,
-    unreadable_records,
+    crash_file, high_watermark_file, kept, names, origin, state_files, unreadable_records,
 };
 use crate::lanes::METADATA_DIR;
 use crate::locks::{read, write};
@@ -24,6 +23,7 @@ use crate::recovery::journal_holes::Holes;
 use crate::recovery::log_files::FoundLog;
 use crate::recovery::outdated_dir::OutdatedDir;
 use crate::recovery::parallel::{RecoveredLogs, recover_logs};
+use crate::recovery::unrecorded_logs::LastRun;
 use crate::recovery::{journal_replay, salvage};
 use crate::segment::shared_logs::SharedLogs;
 use crate::writer::pending_deletions::Deleted;
@@ -88,6 +88,7 @@ fn recover<D: Disk>(
     now: Timestamp,
 ) -> Result<(Store<D>, Recovered), StorageError> {
     let (mut point, rescan) = load_point(&disk, &options)?;
+    let last_run = LastRun::read(&disk, point.ending == Ending::InOrder)?;
     let is_copy = check_origin(&disk, &options)?;
 
     let gone = removed_since(&root, &point);
@@ -125,13 +126,11 @@ fn recover<D: Disk>(
     store.first_cleaned = first_cleaned(&point);
     let (election, run) = open_election(&mut store)?;
 
-    let written = if clean { Vec::new() } else { synced_ends::stored_entries(&store.shared.disk)? };
-    let written: BTreeSet<LogId> = written.into_iter().map(|(log, _)| log).collect();
-
     let found = pair(&root, point).into_iter().map(|(log, dir, point)| {
         let salvage = salvaged.get(&log).cloned();
-        let is_recorded = point.is_some() || written.contains(&log);
-        FoundLog { log, dir, point, is_recorded, clean, rescan, salvage }
+        let is_recorded = last_run.has_had(log, point.as_ref());
+        let last_run_began = last_run.began;
+        FoundLog { log, dir, point, is_recorded, last_run_began, clean, rescan, salvage }
     });
     let RecoveredLogs { logs, mut leftovers } = recover_logs(&mut store, found.collect(), now)?;
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::record::batch::HEADER_BYTES;
+use quipu_protocol::time::Timestamp;
 
 use crate::disk::{Disk, DiskResult};
 use crate::error::StorageError;
@@ -28,6 +29,8 @@ pub(crate) struct FoundLog {
     pub(crate) point: Option<LogPoint>,
     /// Whether the recovery point or `synced-ends` shows that this directory has had the log.
     pub(crate) is_recorded: bool,
+    /// A time before all of the broker's writes above the recovery point.
+    pub(crate) last_run_began: Option<Timestamp>,
     /// Whether the last shutdown was orderly.
     pub(crate) clean: bool,
     /// Whether there is no usable recovery point, so that the whole log must be read.

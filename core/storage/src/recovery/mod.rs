@@ -16,4 +16,5 @@ pub(crate) mod producers;
 pub(crate) mod rescan_marker;
 pub(crate) mod salvage;
 pub(crate) mod scan_from_recovery_point;
+pub(crate) mod unrecorded_logs;
 pub(crate) mod write_times;

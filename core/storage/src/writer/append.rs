@@ -12,7 +12,7 @@ use crate::error::ReadError;
 use crate::error::{LogDirFailure, StoreError};
 use crate::files::gap_bound;
 use crate::files::journal_frames::SegmentWrite;
-use crate::files::names::{self, FileKind};
+use crate::files::names;
 use crate::locks::{read, write};
 use crate::options::MAX_BATCHES;
 use crate::segment::file_cache::SegmentKey;

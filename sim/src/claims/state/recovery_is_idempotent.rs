@@ -115,7 +115,10 @@ fn same_log(a: &RecoveredLog, b: &RecoveredLog, damaged: bool) -> Verdict {
     let is_unkept =
         |log: &RecoveredLog| log.truncated.as_ref().is_some_and(|tail| tail.file.is_none());
     let truncated = if is_unkept(a) || is_unkept(b) { &b.truncated } else { &a.truncated };
-    let a = &RecoveredLog { truncated: truncated.clone(), ..a.clone() };
+
+    // This doubt depends on the times of files, which an interrupted start changes.
+    let is_unrecorded = b.is_unrecorded;
+    let a = &RecoveredLog { truncated: truncated.clone(), is_unrecorded, ..a.clone() };
 
     let but_for_words = |a: &RecoveredLog| RecoveredLog { damage: None, ..a.clone() };
     let seen_later = a.damage.is_none() || but_for_words(a) == but_for_words(b);

@@ -1,7 +1,8 @@
 //! An operator moves the only copy of a log to a place where the broker has no use for it.
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use quipu_end_to_end::kafka::until;
 use quipu_end_to_end::manual_cluster::{PATIENCE, copy_over};
@@ -57,6 +58,26 @@ fn log_on_the_wrong_broker_is_kept() {
     cluster.start(2, &flags);
     five_records_are_kept(&cluster.home(2));
     health_says(&cluster, &THREE, "broker 2 has set aside logs that may be the only copy");
+}
+
+#[test]
+fn follower_keeps_what_its_leader_lacks_of_a_log_that_was_put_back() {
+    let (mut cluster, voters) = three(&[]);
+    create(&cluster, TOPIC, &[1, 2]);
+    write(&cluster.bootstrap(&THREE), TOPIC, 0..1);
+    cluster.in_sync(&THREE);
+    cluster.process(2).kill();
+
+    // The file is from before this run, and has a second batch. No checksum covers its offset.
+    let segment = first_segment(&cluster.home(2));
+    let first = fs::read(&segment).expect("it is readable");
+    let longer = [&first[..], &1i64.to_be_bytes(), &first[8..]].concat();
+    fs::write(&segment, longer).expect("it is writable");
+    File::open(&segment).and_then(|file| file.set_modified(UNIX_EPOCH)).expect("it has a time");
+
+    cluster.start(2, &["--voters", &voters]);
+    let kept = segment.with_file_name("00000000000000000001-00000000000000000002.diverged");
+    until("the second batch is set aside", PATIENCE, || kept.exists());
 }
 
 /// Returns the directory of the topic's log.
