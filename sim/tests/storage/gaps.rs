@@ -186,3 +186,28 @@ fn log_truncated_inside_gap_ends_there() {
         assert_eq!(ends[3..], if to == 9 { vec![9, 10] } else { vec![9, to, to + 1] });
     }
 }
+
+#[test]
+fn segments_with_gaps_share_the_sync_of_their_bounds() {
+    let logs = [LOG, LogId { partition: 4, ..LOG }];
+    let syncs = |segments: i64| {
+        let disk = SimDisk::new(1);
+        let (mut store, _) =
+            try_open(&disk, |options| options.max_open_files = 99).expect("starts");
+        run(&mut store, logs.map(create).to_vec());
+
+        let append =
+            |log, at| StoreOp::Append { log, batches: vec![batch(at, &[at], 100)], roll: true };
+        let round = (0..segments).flat_map(|segment| logs.map(|log| append(log, 10 * segment)));
+        let before = disk.syncs();
+        run(&mut store, round.collect());
+        let syncs = disk.syncs() - before;
+
+        disk.lose_power();
+        let ends: Vec<Offset> = open(&disk).1.logs.iter().map(|log| log.end).collect();
+        assert_eq!(ends, [Offset(10 * segments - 9); 2]);
+        syncs
+    };
+
+    assert_eq!(syncs(20), syncs(3));
+}

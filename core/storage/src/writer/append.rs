@@ -3,22 +3,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
+use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::record::batch::PREFIX_BYTES;
 
 use crate::disk::{Disk, DiskError};
 use crate::error::ReadError;
 use crate::error::{LogDirFailure, StoreError};
-use crate::files::gap_bound;
 use crate::files::journal_frames::SegmentWrite;
 use crate::files::names;
 use crate::locks::{read, write};
 use crate::options::MAX_BATCHES;
 use crate::segment::file_cache::SegmentKey;
 use crate::segment::log_state::{LogState, Segment};
+use crate::writer::gaps::end_of_last_gap;
 use crate::writer::log_writer::LogWriter;
-use crate::writer::round::PendingBatches;
 use crate::writer::store::Store;
 
 /// The largest number of bytes in one write, unless a single operation has more.
@@ -138,10 +137,7 @@ impl<D: Disk> Store<D> {
     pub(crate) fn flush_all(&mut self) -> Result<(), LogDirFailure> {
         // The gap bounds of several logs share one sync.
         if self.round.pending.len() > 1 {
-            for (log, gap_end) in self.pending_gaps() {
-                let allowed = self.check_usable(log).and_then(|()| self.allow_gaps(log, gap_end));
-                self.round.record(allowed)?;
-            }
+            self.allow_all_gaps(self.pending_gaps())?;
         }
 
         while let Some(&log) = self.round.pending.keys().next() {
@@ -170,11 +166,7 @@ impl<D: Disk> Store<D> {
         };
         if let Some(gap_end) = gap_end {
             self.allow_gaps(log, gap_end)?;
-
-            // After a power loss, a batch that is on the disk without its bound would look damaged.
-            if self.options.synced && self.round.dirs.contains(&*view.dir) {
-                self.sync_other_files()?;
-            }
+            self.sync_gap_bounds(&view.dir)?;
         }
         if self.round.segments_written.len() >= self.options.max_open_files {
             self.sync_round()?;
@@ -207,58 +199,6 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Returns the logs whose pending batches have gaps, each with the end of its last gap.
-    fn pending_gaps(&self) -> Vec<(LogId, Offset)> {
-        let with_gap = |(log, pending): (&LogId, &PendingBatches)| {
-            let state = read(&self.logs.get(log)?.state);
-            Some((*log, end_of_last_gap(*log, &state, &pending.batches)?))
-        };
-
-        self.round.pending.iter().filter_map(with_gap).collect()
-    }
-
-    /// Lets recovery accept the gaps of a log up to this offset, once its directory is synced.
-    fn allow_gaps(&mut self, log: LogId, to: Offset) -> Result<(), StoreError> {
-        self.make_files(log)?;
-        self.raise_gap_bound(log, to)?;
-        self.mark_compacted(log)
-    }
-
-    /// Marks a log as compacted, so that its offsets may have gaps. The marker file becomes durable
-    /// with this round. It must be synced before synced batches are removed.
-    pub(crate) fn mark_compacted(&mut self, log: LogId) -> Result<(), StoreError> {
-        let state = Arc::clone(&self.writer(log).state);
-        if read(&state).compacted {
-            return Ok(());
-        }
-
-        self.make_files(log)?;
-        self.raise_gap_bound(log, Offset(0))?;
-
-        let dir = Arc::clone(&read(&state).dir);
-        let made = self.shared.disk.create(&names::compacted(&dir));
-        self.or_full(log, made)?;
-        self.round.dirs.insert(dir.to_string());
-        write(&state).compacted = true;
-        Ok(())
-    }
-
-    /// Lets recovery accept gaps that end at this offset or before. The bound becomes durable with
-    /// this round.
-    fn raise_gap_bound(&mut self, log: LogId, to: Offset) -> Result<(), StoreError> {
-        let old = self.writer(log).gap_bound;
-        if old.is_some_and(|old| old >= to) {
-            return Ok(());
-        }
-
-        let dir = Arc::clone(&read(&self.writer(log).state).dir);
-        let saved = gap_bound::save(&self.shared.disk, &dir, old, to);
-        self.or_full(log, saved)?;
-        self.round.dirs.insert(dir.to_string());
-        self.writer(log).gap_bound = Some(to);
-        Ok(())
-    }
-
     /// Loads the indexes of the active segment into memory, so that entries can be added.
     pub(crate) fn load_active(&mut self, log: LogId) -> Result<(), StoreError> {
         let state = Arc::clone(&self.writer(log).state);
@@ -283,26 +223,6 @@ impl<D: Disk> Store<D> {
 
 fn is_active_loaded(state: &LogState) -> bool {
     state.segments.last().expect("a log has a segment").loaded.is_some()
-}
-
-/// Returns the base offset of the last batch that follows a gap. Panics if the batches do not
-/// follow the end of the log: otherwise two records could have the same offset (KAFKA-3047).
-fn end_of_last_gap(log: LogId, state: &LogState, batches: &[Batch]) -> Option<Offset> {
-    let mut end = state.end;
-    let mut epoch = state.epochs.last().map_or(LeaderEpoch(-1), |last| last.epoch);
-    let mut gap_end = None;
-
-    for batch in batches {
-        let header = batch.header();
-        let base = header.base_offset;
-        assert!(header.follows(end, epoch), "{log:?} ends at {end}, an append begins at {base}");
-        if base != end {
-            gap_end = Some(base);
-        }
-        (end, epoch) = (header.next_offset(), header.leader_epoch);
-    }
-
-    gap_end
 }
 
 /// Returns the parts of a vectored write: for each batch the prefix with its offset and epoch, and

@@ -19,6 +19,7 @@ use crate::ops::{StoreOp, Stored};
 use crate::placement::PlacementChanges;
 use crate::writer::append_journal::RoundKind;
 use crate::writer::diverged_tails::{save_diverged_tails, save_unsaved_tails};
+use crate::writer::gaps::gaps_ahead;
 use crate::writer::pending_reset::NewStart;
 use crate::writer::round::Round;
 use crate::writer::store::{RunState, Store};
@@ -163,6 +164,7 @@ impl<D: Disk> Store<D> {
         self.clear_synced_ends(round)?;
 
         round_order::group_by_kind(round);
+        self.round.later_gaps = gaps_ahead(round);
         let mut ops = round.drain(..).peekable();
 
         while let Some((_, op)) = ops.next() {

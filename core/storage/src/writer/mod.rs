@@ -9,6 +9,7 @@ pub(crate) mod delete_logs;
 pub(crate) mod diverged_tails;
 pub mod early_sync;
 pub(crate) mod execute;
+pub(crate) mod gaps;
 pub(crate) mod index_files;
 pub(crate) mod journal_file;
 pub(crate) mod log_writer;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
 
-use quipu_protocol::ids::LogId;
+use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::record::Batch;
 
 use crate::disk::Disk;
@@ -32,6 +32,10 @@ pub(crate) struct Round<D: Disk> {
     pub(crate) others: Vec<D::File>,
     /// The directories to sync.
     pub(crate) dirs: BTreeSet<String>,
+    /// Whether a gap bound or the marker of a compacted log may wait for that sync.
+    pub(crate) has_new_gap_bound: bool,
+    /// The end of the last gap that this round will append to each log.
+    pub(crate) later_gaps: BTreeMap<LogId, Offset>,
     pub(crate) failed: BTreeMap<LogId, LogFailure>,
     /// The segments that are below the start of their logs, and still have their files.
     pub(crate) trimmed: Vec<SegmentView>,
@@ -68,6 +72,8 @@ impl<D: Disk> Round<D> {
             overlaps: false,
             others: Vec::new(),
             dirs: BTreeSet::new(),
+            has_new_gap_bound: false,
+            later_gaps: BTreeMap::new(),
             failed: BTreeMap::new(),
             trimmed: Vec::new(),
             without_snapshot: BTreeSet::new(),
