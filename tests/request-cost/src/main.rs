@@ -229,8 +229,8 @@ impl Disk for Nowhere {
         self.files().get(file).map(|bytes| bytes.len() as u64).ok_or_else(|| missing(file))
     }
 
-    fn written_at(&self, _: &str) -> DiskResult<Timestamp> {
-        Ok(NOW.wall)
+    fn written_at(&self, path: &str) -> DiskResult<Timestamp> {
+        self.open(path).map(|_| NOW.wall)
     }
 
     fn sync(&self, _: &[String], _: &[&str]) -> DiskResult<()> {
