@@ -63,6 +63,7 @@ fn log_is_recorded_once_it_has_grown() {
 fn tail_is_unrecorded_if_it_is_older_than_the_last_run() {
     for (written, expected) in [(1_000, true), (3_000, false)] {
         let disk = SimDisk::new(1);
+        disk.renew_identities();
         run(&mut filled(&disk, 3), vec![StoreOp::Checkpoint { clean: true }]);
         disk.set_clock(Timestamp(2_000));
         drop(open(&disk));
