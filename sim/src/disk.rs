@@ -111,6 +111,8 @@ impl SimDisk {
             room: None,
             reported_size: None,
             refuses_opens: false,
+            refused_ending: None,
+            moved: BTreeMap::new(),
             betray_at: None,
             betrayed: Vec::new(),
             fail_reads: 0,
@@ -218,6 +220,21 @@ impl SimDisk {
         self.lock().refuses_opens = refuse;
     }
 
+    /// Lets renaming fail if the new name has this ending, as if its directory had no room.
+    pub fn refuse_names(&self, ending: &'static str) {
+        self.lock().refused_ending = Some(ending);
+    }
+
+    /// Lets a file or a directory look as if an operator had moved it here at this time.
+    ///
+    /// # Panics
+    /// If it does not exist.
+    pub fn mark_moved(&self, path: &str, at: Timestamp) {
+        let mut world = self.lock();
+        let node = world.find(path).expect("the file that was moved");
+        world.moved.insert(node, at);
+    }
+
     /// Returns whether opening a file fails.
     pub fn refuses_opens(&self) -> bool {
         self.lock().refuses_opens
@@ -316,6 +333,7 @@ impl SimDisk {
         let mut copy = DiskState {
             files: world.files.clone(),
             dirs: world.dirs.clone(),
+            moved: world.moved.clone(),
             rng: world.rng.clone(),
             homes: world.homes.clone(),
             betrayed: Vec::new(),

@@ -69,6 +69,11 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn len(&self, file: &Self::File) -> DiskResult<u64>;
     /// Returns the time of the last write to the file, according to the operating system.
     fn written_at(&self, path: &str) -> DiskResult<Timestamp>;
+    /// Returns when a file or a directory was renamed, moved or given another owner, if that was after
+    /// the last write to it. `None` also if the file system does not say.
+    fn moved_at(&self, _path: &str) -> Option<Timestamp> {
+        None
+    }
     /// Returns a number that a file keeps for its life, and that a copy of it does not have. `None` if
     /// the file system has no such number.
     fn file_identity(&self, _path: &str) -> Option<u128> {

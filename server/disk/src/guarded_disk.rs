@@ -99,6 +99,10 @@ impl<D: Disk> Disk for GuardedDisk<D> {
         self.disk.written_at(path)
     }
 
+    fn moved_at(&self, path: &str) -> Option<Timestamp> {
+        self.disk.moved_at(path)
+    }
+
     fn sync(&self, files: &[D::File], dirs: &[&str]) -> DiskResult<()> {
         self.writable()?.sync(files, dirs)?;
         // Nor may a sync during which it was lost.

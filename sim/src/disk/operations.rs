@@ -76,6 +76,7 @@ impl Disk for SimDisk {
         world.work.bytes += whole.len() as u64;
         let now = world.clock;
         world.file(file)?.written_at = now;
+        world.moved.remove(&file.handle.node);
         if !world.betray(file.handle.node, at, &whole) {
             world.file(file)?.write(at, whole);
         }
@@ -122,6 +123,13 @@ impl Disk for SimDisk {
         let file = world.files.get(&world.find(path)?);
         file.map(|file| file.written_at)
             .ok_or_else(|| error(DiskErrorKind::Io, &format!("{path} is a directory")))
+    }
+
+    fn moved_at(&self, path: &str) -> Option<Timestamp> {
+        let world = self.lock();
+        let node = world.find(&self.on_volume(path)).ok()?;
+
+        world.moved.get(&node).copied()
     }
 
     fn file_identity(&self, path: &str) -> Option<u128> {
@@ -190,6 +198,10 @@ impl Disk for SimDisk {
         let mut world = self.lock();
         world.change()?;
         let node = world.find(from)?;
+        if world.refused_ending.is_some_and(|ending| to.ends_with(ending)) {
+            return Err(error(DiskErrorKind::Full, &format!("{to}: no space left on device")));
+        }
+
         let (from_dir, to_dir) =
             (from.rsplit_once('/').map(|s| s.0), to.rsplit_once('/').map(|s| s.0));
         assert_eq!(from_dir, to_dir, "nothing is ever renamed into another directory");

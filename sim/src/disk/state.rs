@@ -40,6 +40,10 @@ pub(super) struct DiskState {
     /// The size that the disk reports while its room is not limited.
     pub(super) reported_size: Option<u64>,
     pub(super) refuses_opens: bool,
+    /// The ending of the names for which no directory has room.
+    pub(super) refused_ending: Option<&'static str>,
+    /// When an operator has moved each file or directory that was not written since.
+    pub(super) moved: BTreeMap<NodeId, Timestamp>,
     pub(super) betray_at: Option<(u64, SilentFault)>,
     /// The positions at which the durable data differs from the data written.
     pub(super) betrayed: Vec<(NodeId, u64)>,

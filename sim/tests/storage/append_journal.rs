@@ -345,11 +345,49 @@ fn replay_keeps_the_batches_of_a_segment_that_was_replaced() {
         disk.set_room((!has_room).then(|| disk.used() + 500));
         drop(open(&disk));
 
-        let files: Vec<Vec<u8>> = disk.paths().keys().filter_map(|it| disk.contents(it)).collect();
-        let is_kept = |bytes: &[u8]| {
-            files.iter().any(|file| file.windows(bytes.len()).any(|window| window == bytes))
-        };
-
-        assert!((0..9).all(|at| is_kept(&batch(at, &[at], 30).to_bytes())), "room: {has_room}");
+        let is_kept = |at| is_anywhere(&disk, &batch(at, &[at], 30).to_bytes());
+        assert!((0..9).all(is_kept), "room: {has_room}");
     }
+}
+
+#[test]
+fn replay_keeps_the_batches_behind_damage_in_a_segment_that_was_replaced() {
+    for damaged in 0..batch(0, &[0], 30).size() as u64 {
+        let disk = SimDisk::new(1);
+        drop(journaled(&disk));
+        disk.lose_power();
+
+        let other: Vec<u8> = (0..9).flat_map(|at| batch(at, &[at], 30).to_bytes()).collect();
+        put(&disk, FIRST, &other);
+        disk.flip(FIRST, damaged, 6);
+        drop(open(&disk));
+
+        let is_kept = |at| is_anywhere(&disk, &batch(at, &[at], 30).to_bytes());
+        assert!((1..9).all(is_kept), "byte {damaged}");
+    }
+}
+
+#[test]
+fn replay_repairs_damage_and_sets_nothing_aside() {
+    let disk = SimDisk::new(1);
+    drop(journaled(&disk));
+    disk.restart();
+    disk.flip(FIRST, batch(0, &[0], 100).size() as u64 + 100, 0);
+
+    let (store, found) = open(&disk);
+    assert_eq!(store.reader().batches(all(0, 2)).expect("no damage").len(), 2);
+    assert_eq!(found.set_aside.into_values().flatten().count(), 0);
+}
+
+#[test]
+fn replay_does_not_hide_that_a_segment_was_moved() {
+    let disk = SimDisk::new(1);
+    drop(journaled(&disk));
+    disk.restart();
+
+    let longer: Vec<u8> = (0..3).flat_map(|at| batch(at, &[at], 100).to_bytes()).collect();
+    move_in(&disk, FIRST, &longer);
+
+    let unrecorded = open(&disk).1.logs.into_iter().filter(|it| it.is_unrecorded);
+    assert_eq!(unrecorded.map(|it| it.log).collect::<Vec<_>>(), [LOG]);
 }

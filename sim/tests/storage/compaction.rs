@@ -494,3 +494,32 @@ fn small_segments_are_merged_although_all_records_stay() {
     assert_eq!(broker.merge(&history), [0; 0], "one segment stays as it is");
     assert_eq!(check(&broker.store, &history, "after merging"), 0);
 }
+
+#[test]
+fn start_that_finishes_a_compaction_keeps_a_segment_that_was_moved_in() {
+    for changes in 0..40 {
+        let mut rng = Rng::new(1);
+        let disk = SimDisk::new(changes);
+        let mut history = History { now: 100, ..History::default() };
+        let mut broker = Broker::new(open(&disk).0);
+
+        assert!(broker.run(vec![create(LOG)]));
+        for _ in 0..40 {
+            assert!(broker.run(vec![history.next(&mut rng)]));
+        }
+        assert!(broker.run(vec![StoreOp::Checkpoint { clean: false }]));
+        assert!(broker.merge(&history)[0] > 1);
+
+        disk.crash_after(changes);
+        broker.run(vec![StoreOp::Checkpoint { clean: false }]);
+        drop(broker);
+        disk.calm();
+        disk.lose_power();
+
+        let inside = (1..).find(|base| !history.rolls.contains(base)).expect("a free offset");
+        move_in(&disk, &super::salvage::segment(inside), b"put back");
+
+        drop(open(&disk));
+        assert_eq!(strays(&disk).len(), 1, "after {changes} changes");
+    }
+}

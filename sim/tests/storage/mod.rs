@@ -82,6 +82,18 @@ fn put(disk: &SimDisk, path: &str, bytes: &[u8]) {
     disk.sync(&[file], &["", dir]).expect("the disk works");
 }
 
+/// Moves a file into the directory of a log, later than anything that the broker has written.
+fn move_in(disk: &SimDisk, path: &str, bytes: &[u8]) {
+    put(disk, path, bytes);
+    disk.mark_moved(path, Timestamp(i64::MAX));
+}
+
+/// Returns whether any file on the disk contains these bytes.
+fn is_anywhere(disk: &SimDisk, bytes: &[u8]) -> bool {
+    let mut files = disk.paths().into_keys().filter_map(|path| disk.contents(&path));
+    files.any(|file| file.windows(bytes.len()).any(|window| window == bytes))
+}
+
 /// Returns the segments that a start has set aside.
 fn strays(disk: &SimDisk) -> Vec<String> {
     disk.paths().into_keys().filter(|path| path.ends_with(".stray")).collect()

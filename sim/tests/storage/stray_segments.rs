@@ -164,3 +164,84 @@ fn running_broker_removes_only_the_segments_of_a_log() {
         assert_eq!(stray_bytes(&disk), [b"put back"], "case {case}");
     }
 }
+
+/// Returns each way in which a running broker removes all segments of a log.
+fn removals() -> [Vec<StoreOp>; 3] {
+    [
+        vec![StoreOp::Remove { log: LOG }],
+        vec![StoreOp::Restart { log: LOG, at: Offset(50), epoch: None }],
+        vec![StoreOp::BeginCopy { log: LOG }, StoreOp::FinishCopy { log: LOG }],
+    ]
+}
+
+#[test]
+fn segment_is_kept_without_room_for_its_new_name() {
+    for (case, ops) in removals().into_iter().enumerate() {
+        let disk = SimDisk::new(1);
+        let mut store = filled(&disk, 3);
+        put(&disk, &segment(20), b"put back");
+        disk.refuse_names(".stray");
+
+        run(&mut store, ops);
+        run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+        drop(open(&disk));
+
+        assert!(is_anywhere(&disk, b"put back"), "case {case}");
+    }
+}
+
+#[test]
+fn segment_that_was_moved_to_an_offline_log_is_kept() {
+    for (case, ops) in removals().into_iter().enumerate() {
+        let disk = stopped(1);
+        disk.remove(&segment(3)).expect("the segment");
+        move_in(&disk, &segment(4), b"put back");
+
+        let (mut store, found) = open(&disk);
+        assert!(found.logs[0].damage.is_some());
+
+        run(&mut store, ops);
+        run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+        drop(open(&disk));
+
+        assert!(is_anywhere(&disk, b"put back"), "case {case}");
+    }
+}
+
+#[test]
+fn start_that_finishes_a_restart_keeps_a_segment_that_was_moved_in() {
+    for changes in 0..40 {
+        let disk = stopped(changes);
+        let (mut store, _) = open(&disk);
+        let restart = StoreOp::Restart { log: LOG, at: Offset(50), epoch: None };
+
+        disk.crash_after(changes);
+        drop(store.run(&mut vec![(WriteSequence(1), restart)]));
+        drop(store);
+        disk.calm();
+        disk.lose_power();
+
+        move_in(&disk, &segment(4), b"put back");
+        drop(open(&disk));
+        assert_eq!(stray_bytes(&disk), [b"put back"], "after {changes} changes");
+    }
+}
+
+#[test]
+fn segment_that_was_moved_into_an_unfinished_copy_is_kept_and_listed() {
+    for is_restarted in [false, true] {
+        let disk = SimDisk::new(1);
+        let mut store = filled(&disk, 3);
+        run(&mut store, vec![StoreOp::BeginCopy { log: LOG }, append(0, 50)]);
+        move_in(&disk, &segment(20), b"put back");
+
+        if !is_restarted {
+            run(&mut store, vec![StoreOp::AbandonCopy { log: LOG }]);
+        }
+        let (_, found) = open(&disk);
+
+        assert!(is_anywhere(&disk, b"put back"), "restarted: {is_restarted}");
+        assert_eq!(found.set_aside.into_values().flatten().count(), 1);
+        assert_eq!(found.logs[0].end, Offset(3));
+    }
+}

@@ -77,3 +77,20 @@ fn tail_is_unrecorded_if_it_is_older_than_the_last_run() {
         assert_eq!([is_unrecorded(&disk), is_unrecorded(&disk)], [expected; 2]);
     }
 }
+
+#[test]
+fn tail_is_unrecorded_if_it_was_moved_after_the_recovery_point() {
+    let (dir, _) = FIRST.split_once('/').expect("a directory");
+
+    for path in [FIRST, dir] {
+        for (moved, expected) in [(3_000, true), (1_000, false)] {
+            let disk = SimDisk::new(1);
+            disk.set_clock(Timestamp(2_000));
+            drop(filled(&disk, 3));
+            disk.mark_moved(path, Timestamp(moved));
+
+            disk.set_clock(Timestamp(4_000));
+            assert_eq!([is_unrecorded(&disk), is_unrecorded(&disk)], [expected; 2], "{path}");
+        }
+    }
+}

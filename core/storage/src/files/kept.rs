@@ -94,6 +94,17 @@ pub(crate) fn rename_stray<D: Disk>(disk: &D, dir: &str, base: Offset) -> DiskRe
     disk.sync(&[], &[dir])
 }
 
+/// Sets aside a directory that the recovery point does not describe, durably, and returns its name.
+/// Its number has no entry to void, so it is zero, with as many digits as make the name new.
+pub(crate) fn rename_dir<D: Disk>(disk: &D, dir: &str) -> DiskResult<String> {
+    let mut names = (1..usize::MAX).map(|digits| format!("{dir}.{:0digits$}{}", 0, names::ASIDE));
+    let aside = names.find(|name| disk.list(name).is_err()).expect("a free name");
+
+    disk.rename(dir, &aside)?;
+    disk.sync(&[], &[""])?;
+    Ok(aside)
+}
+
 /// Gives a file the name under which it is kept. Other bytes that have this name get a number.
 pub(crate) fn rename<D: Disk>(disk: &D, from: &str, to: &str) -> DiskResult<()> {
     let (dir, name) = to.rsplit_once('/').unwrap_or(("", to));

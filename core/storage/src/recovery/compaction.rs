@@ -8,6 +8,7 @@ use crate::disk::{Disk, DiskResult};
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::LogPoint;
 use crate::recovery::log_files::LogFiles;
+use crate::recovery::moved_files::was_moved;
 
 /// Puts the compacted segments that the recovery point names in their places, and adds the files
 /// that they have replaced to `leftovers`. If the recovery point does not name a compacted segment,
@@ -48,10 +49,11 @@ pub(crate) fn finish_compaction<D: Disk>(
 
     for (base, bytes) in files.segments.extract_if(..active, |base, _| !named.contains(base)) {
         let before = named.range(..base).next_back();
-        let was_merged = before.is_some_and(|it| point.compaction.moving.contains_key(it));
+        let is_replaced = before.is_some_and(|it| point.compaction.moving.contains_key(it));
+        let path = names::file(dir, base, FileKind::Log);
 
-        if was_merged || bytes == 0 {
-            leftovers.push(names::file(dir, base, FileKind::Log));
+        if bytes == 0 || is_replaced && !was_moved(disk, &path) {
+            leftovers.push(path);
         } else {
             files.strays.push(base);
         }

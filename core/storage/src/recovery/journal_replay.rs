@@ -11,6 +11,7 @@ use crate::files::names::{self, FileKind};
 use crate::files::{checksummed_file, kept};
 use crate::recovery::journal_holes::{Appends, Holes, Segment};
 use crate::recovery::journal_reader::{self, JournalAppends};
+use crate::recovery::moved_files::was_moved;
 use crate::recovery::{doubtful_appends, overwritten_batches};
 
 /// The journals whose appends are in their segments.
@@ -22,6 +23,8 @@ pub(crate) struct Replayed {
     has_only_copy: bool,
     /// The files with synced frames that could not be replayed.
     damaged: BTreeSet<String>,
+    /// The logs whose files had been [moved](was_moved), which the replay's writes have hidden.
+    pub(crate) moved: BTreeSet<LogId>,
 }
 
 impl Replayed {
@@ -31,7 +34,7 @@ impl Replayed {
     }
 
     /// Removes the journals, durably. Returns the names under which damaged files are kept.
-    pub(crate) fn remove<D: Disk>(self, disk: &D) -> DiskResult<Option<String>> {
+    pub(crate) fn remove<D: Disk>(&self, disk: &D) -> DiskResult<Option<String>> {
         if self.files.is_empty() {
             return Ok(None);
         }
@@ -69,8 +72,13 @@ pub(crate) fn replay<D: Disk>(
     }
 
     let segments = Segments { disk, dirs, at_once, files: BTreeMap::new() };
-    let mut replay =
-        Replay { segments, holes, of_last_frames: BTreeMap::new(), doubtful: BTreeMap::new() };
+    let mut replay = Replay {
+        segments,
+        holes,
+        of_last_frames: BTreeMap::new(),
+        doubtful: BTreeMap::new(),
+        moved: BTreeSet::new(),
+    };
     let mut surveys = BTreeMap::new();
 
     for &journal in journals {
@@ -98,6 +106,7 @@ pub(crate) fn replay<D: Disk>(
         replayed.damaged = replayed.files.iter().map(|(_, name)| name.clone()).collect();
     }
     replayed.has_only_copy |= !replay.holes.truncate(disk, dirs)?;
+    replayed.moved = replay.moved;
     Ok(replayed)
 }
 
@@ -108,6 +117,8 @@ struct Replay<'a, D: Disk> {
     /// The appends that are written once all others are, unless they follow a hole.
     of_last_frames: BTreeMap<Segment, Appends>,
     doubtful: BTreeMap<Segment, Appends>,
+    /// See [`Replayed::moved`].
+    moved: BTreeSet<LogId>,
 }
 
 impl<D: Disk> Replay<'_, D> {
@@ -139,7 +150,12 @@ impl<D: Disk> Replay<'_, D> {
         let (log, base) = segment;
         let Some(file) = self.segments.open(segment)? else { return Ok(None) };
 
-        if overwritten_batches::keep(disk, &dirs[&log], base, &file, appends)? {
+        let dir = &dirs[&log];
+        if was_moved(disk, dir) || was_moved(disk, &names::file(dir, base, FileKind::Log)) {
+            self.moved.insert(log);
+        }
+
+        if overwritten_batches::keep(disk, dir, base, &file, appends)? {
             return Ok(Some(file));
         }
         self.doubtful.entry(segment).or_default().append(appends);

@@ -22,6 +22,7 @@ use crate::recovery::log_files::{
     FoundLog, LogFiles, check_last_batch, check_lengths, drop_trimmed, list_files, newest_snapshot,
     standing, truncate_preallocated,
 };
+use crate::recovery::moved_files::was_moved;
 use crate::recovery::producers::recover_producers;
 use crate::recovery::rescan_marker;
 use crate::recovery::scan_from_recovery_point::{ScannedLog, scan};
@@ -69,7 +70,7 @@ pub(crate) fn recover_log<D: Disk>(
             return Err(salvage.refusal(SalvageRefusal::OnlyTruncatedTails { dir }).into());
         }
         if files.has_kept || !files.strays.is_empty() {
-            set_aside(store, &dir)?;
+            store.shared.note_kept(&kept::rename_dir(&store.shared.disk, &dir)?);
         } else if !files.are_all_foreign {
             leftovers.push(dir);
         }
@@ -93,7 +94,7 @@ pub(crate) fn recover_log<D: Disk>(
     // The files of a damaged log are left as they are.
     if let Ok(log) = &recovered {
         leftovers.extend(own);
-        set_strays_aside(store, &dir, &files, log)?;
+        rename_strays(store, &dir, &files, log)?;
     }
     if found.rescan && matches!(recovered, Err(RecoveryError::Damaged(_))) {
         rescan_marker::mark(&store.shared.disk, &dir, &files)?;
@@ -102,7 +103,7 @@ pub(crate) fn recover_log<D: Disk>(
 }
 
 /// Renames the segments that are not part of a log, so that only an operator removes them.
-fn set_strays_aside<D: Disk>(
+fn rename_strays<D: Disk>(
     store: &mut Store<D>,
     dir: &str,
     files: &LogFiles,
@@ -121,19 +122,6 @@ fn set_strays_aside<D: Disk>(
         }
         store.shared.note_kept(dir);
     }
-    Ok(())
-}
-
-/// Sets the directory of a log aside that cannot be opened. The recovery point has no entry that
-/// its number would have to void, so that is zero, with as many digits as make the name new.
-fn set_aside<D: Disk>(store: &mut Store<D>, dir: &str) -> DiskResult<()> {
-    let disk = &store.shared.disk;
-    let mut names = (1..usize::MAX).map(|digits| format!("{dir}.{:0digits$}{}", 0, names::ASIDE));
-    let aside = names.find(|name| disk.list(name).is_err()).expect("a free name");
-
-    disk.rename(dir, &aside)?;
-    disk.sync(&[], &[""])?;
-    store.shared.note_kept(&aside);
     Ok(())
 }
 
@@ -172,7 +160,7 @@ fn recover_files<D: Disk>(
 
     let point = found.point.as_ref();
     let snapshot = newest_snapshot(&store.shared.disk, dir, files, point, leftovers)?;
-    let has_older_tail = unrecorded_logs::has_older_tail(&store.shared.disk, found, dir, files);
+    let has_foreign_tail = unrecorded_logs::has_foreign_tail(&store.shared.disk, found, dir, files);
     let mut scanned = scan(store, found, dir, files)?;
     leftovers.extend(unused_aborted(dir, files, &scanned));
 
@@ -201,7 +189,7 @@ fn recover_files<D: Disk>(
 
     let has_grown = scanned.end > point.map_or(start, |point| point.end);
     let is_new =
-        has_grown && (!found.is_recorded || has_older_tail) && found.log != LogId::METADATA;
+        has_grown && (!found.is_recorded || has_foreign_tail) && found.log != LogId::METADATA;
     let is_unrecorded = unrecorded_logs::mark(store, dir, files, scanned.end, is_new, leftovers)?;
 
     let tails = files.tails.iter().cloned().chain(scanned.truncated.take()).collect();
@@ -242,7 +230,7 @@ fn mark_salvaged<D: Disk>(
     Ok(is_new || files.salvaged.contains(&scanned.end))
 }
 
-/// Recovers a log whose restart was not finished. Its files are either old or empty.
+/// Recovers a log whose restart was not finished. Its own files are either old or empty.
 fn finish_restart<D: Disk>(
     store: &mut Store<D>,
     point: &LogPoint,
@@ -251,6 +239,13 @@ fn finish_restart<D: Disk>(
     leftovers: &mut Vec<String>,
 ) -> Result<RecoveredLog, RecoveryError> {
     let snapshot = newest_snapshot(&store.shared.disk, dir, files, Some(point), leftovers)?;
+
+    for base in files.segments.keys() {
+        if was_moved(&store.shared.disk, &names::file(dir, *base, FileKind::Log)) {
+            kept::rename_stray(&store.shared.disk, dir, *base)?;
+            store.shared.note_kept(dir);
+        }
+    }
 
     let new = NewStart { at: point.end, epoch: point.epochs.last().map(|e| e.epoch) };
     let pending_reset = match sweep(&store.shared.disk, dir, new.at) {

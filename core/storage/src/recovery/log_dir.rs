@@ -108,7 +108,7 @@ fn recover<D: Disk>(
     let damaged_journal = journal.remove(&disk)?;
 
     for outdated in std::mem::take(&mut root.outdated) {
-        outdated.recover(&disk, &point, &mut root.logs)?;
+        root.kept.extend(outdated.recover(&disk, &point, &mut root.logs)?);
     }
 
     let clean = point.ending == Ending::InOrder;
@@ -128,7 +128,7 @@ fn recover<D: Disk>(
 
     let found = pair(&root, point).into_iter().map(|(log, dir, point)| {
         let salvage = salvaged.get(&log).cloned();
-        let is_recorded = last_run.has_had(log, point.as_ref());
+        let is_recorded = last_run.has_had(log, point.as_ref()) && !journal.moved.contains(&log);
         let last_run_began = last_run.began;
         FoundLog { log, dir, point, is_recorded, last_run_began, clean, rescan, salvage }
     });

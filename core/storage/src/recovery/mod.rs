@@ -9,6 +9,7 @@ pub(crate) mod journal_replay;
 pub(crate) mod log;
 pub(crate) mod log_dir;
 pub(crate) mod log_files;
+pub(crate) mod moved_files;
 pub(crate) mod outdated_dir;
 pub(crate) mod overwritten_batches;
 pub(crate) mod parallel;

@@ -37,13 +37,13 @@ impl OutdatedDir {
     }
 
     /// Puts the outdated log back in the place of its copy, or sets it aside if the copy was finished.
-    /// `logs` has the directories of all logs.
+    /// `logs` has the directories of all logs. Returns the name of the copy, if that is set aside.
     pub(crate) fn recover<D: Disk>(
         self,
         disk: &D,
         point: &RecoveryPoint,
         logs: &mut BTreeMap<LogId, String>,
-    ) -> DiskResult<()> {
+    ) -> DiskResult<Option<String>> {
         // The recovery point may have its name only in memory. A power loss must not bring back the
         // one before it.
         disk.sync(&[], &[""])?;
@@ -52,11 +52,12 @@ impl OutdatedDir {
         if !is_named && self.number <= point.removals {
             // Whether its tail had found no room was known only in memory.
             disk.rename(&self.name, &self.aside_name())?;
-            return disk.sync(&[], &[""]);
+            disk.sync(&[], &[""])?;
+            return Ok(None);
         }
 
-        put_back(disk, &self.name, &self.own_name)?;
+        let aside = put_back(disk, &self.name, &self.own_name)?;
         logs.insert(self.log, self.own_name);
-        Ok(())
+        Ok(aside)
     }
 }

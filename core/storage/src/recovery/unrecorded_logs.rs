@@ -12,6 +12,7 @@ use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::LogPoint;
 use crate::files::synced_ends;
 use crate::recovery::log_files::{FoundLog, LogFiles};
+use crate::recovery::moved_files::was_moved;
 use crate::writer::store::Store;
 
 /// What shows that the last run has written records which its recovery point lacks.
@@ -46,9 +47,9 @@ impl LastRun {
     }
 }
 
-/// Returns whether a log has grown since its recovery point by a file that is older than the last
-/// run. The recovery of the log changes that time.
-pub(crate) fn has_older_tail<D: Disk>(
+/// Returns whether a log has grown since its recovery point by a file that was moved here, or is
+/// older than the last run. The recovery of the log changes those times.
+pub(crate) fn has_foreign_tail<D: Disk>(
     disk: &D,
     found: &FoundLog,
     dir: &str,
@@ -59,9 +60,17 @@ pub(crate) fn has_older_tail<D: Disk>(
     let last = files.segments.iter().rfind(|(_, bytes)| **bytes > 0);
     let Some((&base, &bytes)) = last else { return false };
 
+    if Some((base, bytes)) <= recorded {
+        return false;
+    }
+
+    let path = |base: Offset| names::file(dir, base, FileKind::Log);
     let is_older = |written| Some(written) < found.last_run_began;
-    Some((base, bytes)) > recorded
-        && disk.written_at(&names::file(dir, base, FileKind::Log)).is_ok_and(is_older)
+    let mut grown = files.segments.range(active.map(|it| it.span.base).unwrap_or_default()..);
+
+    disk.written_at(&path(base)).is_ok_and(is_older)
+        || was_moved(disk, dir)
+        || grown.any(|(base, _)| was_moved(disk, &path(*base)))
 }
 
 /// Returns whether a log that ends at `end` is unrecorded: this start has found that, or an earlier

@@ -38,7 +38,7 @@ impl<D: Disk> Store<D> {
         self.tidy(&[log], RunState::Stopping)?;
         self.sync_everything()?;
 
-        self.set_strays_aside(log)?;
+        let may_have_strays = !self.set_strays_aside(log)?;
         let writer = self.take_writer(log);
         let (dir, interval) = {
             let state = read(&writer.state);
@@ -49,7 +49,14 @@ impl<D: Disk> Store<D> {
         let known_at = writer.known_at;
         let disk = &self.shared.disk;
         let old = self.point.remove(self.id, log, |number| {
-            let old = OutdatedLog { writer, number, replaced, trimmed, is_superseded: false };
+            let old = OutdatedLog {
+                writer,
+                number,
+                replaced,
+                trimmed,
+                may_have_strays,
+                is_superseded: false,
+            };
             disk.rename(&dir, &old.outdated_dir())?;
             let entry = old.log_point(log);
             Ok((old, entry))
@@ -101,7 +108,9 @@ impl<D: Disk> Store<D> {
         self.take_writer(log);
         self.replacements.take_of_log(log);
         self.deletions.take_segments(&dir);
-        put_back(&self.shared.disk, &old.outdated_dir(), &dir)?;
+        if let Some(aside) = put_back(&self.shared.disk, &old.outdated_dir(), &dir)? {
+            self.note_kept(&aside);
+        }
 
         let state = read(&old.writer.state).clone();
         old.writer.point_end = state.end;
@@ -138,7 +147,7 @@ impl<D: Disk> Store<D> {
         self.shared.take(log.outdated());
 
         let aside = names::aside_dir(&old.own_dir(), removal);
-        if old.writer.unsaved_tail.is_some() {
+        if old.writer.unsaved_tail.is_some() || old.may_have_strays {
             self.shared.disk.rename(&old.outdated_dir(), &aside)?;
             return Ok(aside);
         }

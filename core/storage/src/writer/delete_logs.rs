@@ -17,7 +17,9 @@ impl<D: Disk> Store<D> {
             return self.set_aside(log);
         }
         self.remove_outdated(log)?;
-        self.set_strays_aside(log)?;
+        if !self.set_strays_aside(log)? {
+            return self.set_aside(log);
+        }
 
         let dir = read(&self.writer(log).state).dir.to_string();
         let others = match files_beside_tails(&self.shared.disk, &dir) {

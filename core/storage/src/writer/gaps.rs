@@ -89,12 +89,9 @@ impl<D: Disk> Store<D> {
             return Ok(());
         }
 
-        for (log, gap_end) in std::mem::take(&mut self.round.later_gaps) {
-            if self.logs.contains_key(&log) && self.check_usable(log).is_ok() {
-                let allowed = self.allow_gaps(log, gap_end);
-                self.round.record(allowed)?;
-            }
-        }
+        let mut later = std::mem::take(&mut self.round.later_gaps);
+        later.retain(|log, _| self.logs.contains_key(log) && self.check_usable(*log).is_ok());
+        self.allow_all_gaps(later.into_iter().collect())?;
 
         self.sync_other_files()?;
         self.round.has_new_gap_bound = false;
@@ -103,7 +100,7 @@ impl<D: Disk> Store<D> {
 }
 
 /// Returns the end of the last gap between the batches that a round appends to each log. Only a
-/// round that begins a segment writes to a log more than once, so others need not look ahead.
+/// round that begins a segment looks ahead: others seldom write to a log more than once.
 pub(crate) fn gaps_ahead(round: &[(WriteSequence, StoreOp)]) -> BTreeMap<LogId, Offset> {
     let mut gaps = BTreeMap::new();
     if !round.iter().any(|(_, op)| matches!(op, StoreOp::Append { roll: true, .. })) {

@@ -5,7 +5,7 @@ use quipu_protocol::ids::LogId;
 
 use std::sync::Arc;
 
-use crate::disk::{Disk, DiskResult};
+use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::files::checksummed_file::{remove_dir_if_there, remove_if_there};
 use crate::files::kept;
 use crate::files::recovery_point::LogPoint;
@@ -27,6 +27,8 @@ pub(crate) struct OutdatedLog {
     pub(crate) replaced: Vec<Replaced>,
     /// Its trimmed segments that are not removed yet.
     pub(crate) trimmed: Vec<Deleted>,
+    /// Whether its directory may have segments that are not its own.
+    pub(crate) may_have_strays: bool,
     /// True once the copy is complete: the next recovery point describes the copy.
     pub(crate) is_superseded: bool,
 }
@@ -79,10 +81,29 @@ pub(crate) fn remove_renamed<D: Disk>(disk: &D, dir: &str, files: &[String]) -> 
     files.iter().try_for_each(|name| remove_if_there(disk, &format!("{dir}/{name}")))
 }
 
-/// Removes the copy in `dir`, and gives that name to the outdated directory.
-pub(crate) fn put_back<D: Disk>(disk: &D, outdated_dir: &str, dir: &str) -> DiskResult<()> {
+/// Removes the copy in `dir`, and gives that name to the outdated directory. If an operator has moved
+/// segments there, the copy is set aside instead, and its new name is returned.
+pub(crate) fn put_back<D: Disk>(
+    disk: &D,
+    outdated_dir: &str,
+    dir: &str,
+) -> DiskResult<Option<String>> {
+    let aside = has_moved_segments(disk, dir)?.then(|| kept::rename_dir(disk, dir)).transpose()?;
+
     remove_dir_if_there(disk, dir)?;
     disk.sync(&[], &[""])?;
     disk.rename(outdated_dir, dir)?;
-    disk.sync(&[], &[""])
+    disk.sync(&[], &[""])?;
+    Ok(aside)
+}
+
+fn has_moved_segments<D: Disk>(disk: &D, dir: &str) -> DiskResult<bool> {
+    let entries = match disk.list(dir) {
+        Err(error) if error.kind == DiskErrorKind::NotFound => return Ok(false),
+        listed => listed?,
+    };
+
+    let was_moved = |path: &str| disk.moved_at(path).is_some();
+    let mut segments = entries.iter().filter(|(name, _)| kept::is_segment(name));
+    Ok(was_moved(dir) || segments.any(|(name, _)| was_moved(&format!("{dir}/{name}"))))
 }

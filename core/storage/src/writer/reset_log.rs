@@ -57,10 +57,16 @@ impl<D: Disk> Store<D> {
         // Everything is synced as one state, these logs included: an old log is valid until the
         // recovery point changes.
         self.sync_everything()?;
-        for (log, new) in &logs {
-            self.set_strays_aside(*log)?;
-            self.writer(*log).pending_reset = Some(PendingReset::Due(*new));
-        }
+        self.keep_if(&mut logs, |store, log, new| {
+            // A broker needs its metadata to free space.
+            if !store.set_strays_aside(log)? && log != LogId::METADATA {
+                let why = "its directory may have segments that are not its own";
+                return Err(store.take_offline(log, why.to_owned()));
+            }
+
+            store.writer(log).pending_reset = Some(PendingReset::Due(new));
+            Ok(())
+        })?;
 
         // The recovery point does not contain a log without files yet.
         let has_files = logs.keys().any(|log| !self.writer(*log).has_no_files);

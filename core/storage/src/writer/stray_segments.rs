@@ -25,19 +25,19 @@ impl<D: Disk> Store<D> {
         disk.create(&path)
     }
 
-    /// Sets aside the segments in a log's directory that are not its own. A full disk must not keep
-    /// a log from being removed, so they may stay then.
-    pub(crate) fn set_strays_aside(&mut self, log: LogId) -> DiskResult<()> {
-        let Some((dir, own)) = self.own_segments(log) else { return Ok(()) };
-
-        match self.rename_all_but(&dir, &own) {
-            Err(error) if error.is_shortage() || error.kind == DiskErrorKind::NotFound => Ok(()),
+    /// Sets aside the segments in a log's directory that are not its own. Returns false if one may
+    /// be left. The log must then be set aside as a whole instead of being removed, which needs no
+    /// room.
+    pub(crate) fn set_strays_aside(&mut self, log: LogId) -> DiskResult<bool> {
+        match self.rename_strays(log) {
+            Err(error) if error.kind == DiskErrorKind::NotFound => Ok(true),
+            Err(error) if error.is_shortage() => Ok(false),
             renamed => renamed,
         }
     }
 
-    /// Returns the directory of a log and the segments that it has there, if those are known.
-    fn own_segments(&mut self, log: LogId) -> Option<(Arc<str>, BTreeSet<Offset>)> {
+    fn rename_strays(&mut self, log: LogId) -> DiskResult<bool> {
+        let disk = self.shared.disk.clone();
         let mut own: BTreeSet<Offset> = self.replacements.merged_in(log).collect();
         let writer = self.writer(log);
         let state = read(&writer.state);
@@ -45,20 +45,31 @@ impl<D: Disk> Store<D> {
         if !writer.has_no_files {
             own.extend(state.segments.iter().map(|segment| segment.span.base));
         }
+        let may_have_more = state.offline.is_some() || writer.pending_reset.is_some();
+        let dir = Arc::clone(&state.dir);
+        drop(state);
 
-        let are_known = state.offline.is_none() && writer.pending_reset.is_none();
-        are_known.then(|| (Arc::clone(&state.dir), own))
-    }
-
-    fn rename_all_but(&mut self, dir: &str, own: &BTreeSet<Offset>) -> DiskResult<()> {
-        for (name, bytes) in self.shared.disk.list(dir)? {
-            let Some(Named::File(base, FileKind::Log)) = names::parse(&name) else { continue };
-
-            if bytes > Some(0) && !own.contains(&base) {
-                kept::rename_stray(&self.shared.disk, dir, base)?;
-                self.note_kept(dir);
-            }
+        let mut others = other_segments(&disk, &dir, &own)?.into_iter();
+        if may_have_more {
+            let was_moved = |base| disk.moved_at(&names::file(&dir, base, FileKind::Log)).is_some();
+            return Ok(!others.any(was_moved));
         }
-        Ok(())
+
+        for base in others {
+            kept::rename_stray(&disk, &dir, base)?;
+            self.note_kept(&dir);
+        }
+        Ok(true)
     }
+}
+
+/// Returns the segments in a directory that are neither empty nor among `own`.
+fn other_segments<D: Disk>(disk: &D, dir: &str, own: &BTreeSet<Offset>) -> DiskResult<Vec<Offset>> {
+    let filled = disk.list(dir)?.into_iter().filter(|(_, bytes)| *bytes > Some(0));
+    let others = filled.filter_map(|(name, _)| match names::parse(&name) {
+        Some(Named::File(base, FileKind::Log)) if !own.contains(&base) => Some(base),
+        _ => None,
+    });
+
+    Ok(others.collect())
 }

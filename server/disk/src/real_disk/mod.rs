@@ -9,6 +9,7 @@ mod sync;
 
 use std::fs::{self, DirEntry, File, OpenOptions};
 use std::io::{self, IoSlice};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
@@ -139,6 +140,18 @@ impl Disk for RealDisk {
         // A file from before 1970 counts as one from 1970.
         let since = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
         Ok(Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX)))
+    }
+
+    fn moved_at(&self, path: &str) -> Option<Timestamp> {
+        let found = fs::metadata(self.at(path)).ok()?;
+        let millis = |seconds: i64, nanos: i64| {
+            Timestamp(seconds.saturating_mul(1_000).saturating_add(nanos / 1_000_000))
+        };
+
+        // A write sets both times, and any other change only the first.
+        let changed = millis(found.ctime(), found.ctime_nsec());
+        let written = millis(found.mtime(), found.mtime_nsec());
+        (changed != written).then_some(changed)
     }
 
     fn sync(&self, files: &[RealFile], dirs: &[&str]) -> DiskResult<()> {

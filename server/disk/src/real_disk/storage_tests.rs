@@ -228,3 +228,29 @@ fn trimmed_segment_keeps_its_bytes_under_another_name() {
         assert!(fs::metadata(&copy).unwrap().len() > 0);
     }
 }
+
+#[test]
+fn log_that_grew_in_place_is_recorded_and_one_that_was_moved_is_not() {
+    for is_moved in [false, true] {
+        let scratch = tempfile::tempdir().unwrap();
+        let (mut store, _) = open(&scratch);
+        let log = LogId { topic: TopicId([5; 16]), partition: 0 };
+        let known_at = (Offset(0), LeaderEpoch(0));
+        let name = "m".into();
+        let create = StoreOp::Create { log, name, index_interval_bytes: 4096, known_at };
+        let append = StoreOp::Append { log, batches: vec![batch(0, "first")], roll: false };
+
+        store.run(&mut vec![(WriteSequence(1), create), (WriteSequence(2), append)]).unwrap();
+        drop(store);
+
+        // The clock of a file system advances in steps of some milliseconds.
+        std::thread::sleep(std::time::Duration::from_millis(50));
+        if is_moved {
+            let dir = log_dirs(&scratch).remove(0);
+            fs::rename(&dir, dir.with_extension("away")).unwrap();
+            fs::rename(dir.with_extension("away"), &dir).unwrap();
+        }
+
+        assert_eq!(open(&scratch).1.logs[0].is_unrecorded, is_moved);
+    }
+}

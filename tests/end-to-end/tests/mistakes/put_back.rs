@@ -2,7 +2,8 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
+use std::thread;
+use std::time::{Duration, UNIX_EPOCH};
 
 use quipu_end_to_end::kafka::until;
 use quipu_end_to_end::manual_cluster::{PATIENCE, copy_over};
@@ -62,22 +63,52 @@ fn log_on_the_wrong_broker_is_kept() {
 
 #[test]
 fn follower_keeps_what_its_leader_lacks_of_a_log_that_was_put_back() {
+    follower_keeps_a_longer_segment(|segment| {
+        // The file is from before this run.
+        let file = File::open(segment).expect("it is readable");
+        file.set_modified(UNIX_EPOCH).expect("it has a time");
+    });
+}
+
+#[test]
+fn follower_keeps_what_its_leader_lacks_of_a_segment_that_was_moved_in() {
+    follower_keeps_a_longer_segment(move_away_and_back);
+}
+
+#[test]
+fn follower_keeps_what_its_leader_lacks_of_a_directory_that_was_moved_in() {
+    follower_keeps_a_longer_segment(|segment| {
+        move_away_and_back(segment.parent().expect("a directory"));
+    });
+}
+
+/// Kills a follower, adds a batch to its segment, and lets `put_back` leave an operator's traces.
+fn follower_keeps_a_longer_segment(put_back: impl FnOnce(&Path)) {
     let (mut cluster, voters) = three(&[]);
     create(&cluster, TOPIC, &[1, 2]);
     write(&cluster.bootstrap(&THREE), TOPIC, 0..1);
     cluster.in_sync(&THREE);
     cluster.process(2).kill();
 
-    // The file is from before this run, and has a second batch. No checksum covers its offset.
+    // No checksum covers the offset of the second batch.
     let segment = first_segment(&cluster.home(2));
     let first = fs::read(&segment).expect("it is readable");
     let longer = [&first[..], &1i64.to_be_bytes(), &first[8..]].concat();
     fs::write(&segment, longer).expect("it is writable");
-    File::open(&segment).and_then(|file| file.set_modified(UNIX_EPOCH)).expect("it has a time");
+    put_back(&segment);
 
     cluster.start(2, &["--voters", &voters]);
     let kept = segment.with_file_name("00000000000000000001-00000000000000000002.diverged");
     until("the second batch is set aside", PATIENCE, || kept.exists());
+}
+
+fn move_away_and_back(path: &Path) {
+    let away = path.with_extension("away");
+    fs::rename(path, &away).expect("it is moved");
+
+    // The clock of a file system advances in steps of some milliseconds.
+    thread::sleep(Duration::from_millis(50));
+    fs::rename(&away, path).expect("it is moved");
 }
 
 /// Returns the directory of the topic's log.
