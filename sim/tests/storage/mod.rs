@@ -3,6 +3,7 @@
 
 mod append_journal;
 mod compaction;
+mod compaction_history;
 mod consumer_view;
 mod election;
 mod faults;
