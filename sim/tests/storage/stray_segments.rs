@@ -245,3 +245,24 @@ fn segment_that_was_moved_into_an_unfinished_copy_is_kept_and_listed() {
         assert_eq!(found.logs[0].end, Offset(3));
     }
 }
+
+#[test]
+fn start_notices_another_segment_of_the_same_name_and_length() {
+    let bytes = |base: i64, later_by: [i64; 3]| -> Vec<u8> {
+        let times = (base..).zip(later_by).map(|(at, later)| (at, at + later));
+        times.flat_map(|(at, time)| batch(at, &[time], 100).to_bytes()).collect()
+    };
+    let cases = [(3, [0, 0, 0], false), (3, [1, 0, 0], true), (6, [0, 0, 1], true)];
+    let (dir, _) = FIRST.split_once('/').expect("a directory");
+
+    for (base, later_by, is_other) in cases {
+        for moved in [&segment(base), dir] {
+            let disk = stopped(1);
+            put(&disk, &segment(base), &bytes(base, later_by));
+            disk.mark_moved(moved, Timestamp(i64::MAX));
+
+            let damage = open(&disk).1.logs.remove(0).damage;
+            assert_eq!(damage.is_some(), is_other, "{moved}, {later_by:?}: {damage:?}");
+        }
+    }
+}

@@ -192,7 +192,7 @@ fn of_records(id: i32, problem: &Problem) -> Option<String> {
             set_aside("logs that may be the only copy of their records", paths)
         }
         Problem::RecordsSetAside { paths } => {
-            set_aside("records that were truncated or replaced", paths)
+            set_aside("records that were truncated, replaced or put back", paths)
         }
         _ => return None,
     })

@@ -22,7 +22,7 @@ use crate::recovery::log_files::{
     FoundLog, LogFiles, check_last_batch, check_lengths, drop_trimmed, list_files, newest_snapshot,
     standing, truncate_preallocated,
 };
-use crate::recovery::moved_files::was_moved;
+use crate::recovery::moved_files::{check_moved_segments, was_moved};
 use crate::recovery::producers::recover_producers;
 use crate::recovery::rescan_marker;
 use crate::recovery::scan_from_recovery_point::{ScannedLog, scan};
@@ -149,6 +149,7 @@ fn recover_files<D: Disk>(
 ) -> Result<RecoveredLog, RecoveryError> {
     if let Some(point) = found.trusted_point() {
         check_lengths(dir, point, files)?;
+        check_moved_segments(&store.shared.disk, dir, point, files)?;
         if !found.clean {
             check_last_batch(&store.shared.disk, dir, point, files)?;
         }
