@@ -74,7 +74,11 @@ def test_faults_work_around_a_controller_that_is_away(quipu, away):
     getattr(quipu, away[0])(*away[1:])
 
     quipu.move_leader("u")
-    assert 1 not in leaders(quipu.brokers[2], "u")
+
+    # librdkafka is still told of broker 1 for some seconds, and may take its outdated answer.
+    (topic,) = json.loads(sh(BINARY, "topic", "describe", "u", "--format=json", "-b", quipu.brokers[2]))
+    assert all(partition["leader"] in (2, 3) for partition in topic["partitions"])
+
     quipu.fill_disk()
     quipu.heal()
 
