@@ -16,7 +16,7 @@ use quipu_protocol::wire::messages::share_group_heartbeat::{
 
 use super::consumer::heartbeat::Sender;
 use super::consumer::reconcile::Refusal;
-use super::consumer::records::Kind;
+use super::consumer::records::{Kind, Partitions};
 use super::context::ShardContext;
 use super::groups::Groups;
 use super::state::Group;
@@ -72,13 +72,20 @@ impl Group {
     ) -> Result<ShareGroupHeartbeatResponse, Refusal> {
         let sender =
             Sender { from, protocol: Protocol::Share, kind: Some(Kind::Share), process: None };
+        let known = self.known_partitions(&request);
         let ConsumerGroupHeartbeatResponse {
             member_id,
             member_epoch,
             heartbeat_interval_ms,
-            assignment,
+            mut assignment,
             ..
         } = self.consumer_heartbeat(context, sender, as_consumer(request)?, topics)?;
+
+        // As in Kafka, a new epoch alone does not repeat the assignment.
+        let member = member_id.as_ref().and_then(|id| self.consumer.members.get(id));
+        if known.as_ref() == member.map(|it| &it.assignment.assigned) {
+            assignment = None;
+        }
 
         Ok(ShareGroupHeartbeatResponse {
             member_id,
@@ -87,6 +94,15 @@ impl Group {
             assignment,
             ..Default::default()
         })
+    }
+
+    /// Returns the partitions that a member was last told of, unless it has missed that response or
+    /// asks for them again with a full heartbeat.
+    fn known_partitions(&self, request: &ShareGroupHeartbeatRequest) -> Option<Partitions> {
+        let current = &self.consumer.members.get(&request.member_id)?.assignment;
+        let is_full = request.subscribed_topic_names.is_some();
+
+        (current.epoch == request.member_epoch && !is_full).then(|| current.assigned.clone())
     }
 }
 

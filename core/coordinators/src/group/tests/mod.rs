@@ -9,6 +9,7 @@ mod joining;
 mod migration;
 mod props;
 mod retention;
+mod shares;
 mod statics;
 mod streams;
 mod syncing;
