@@ -3,11 +3,15 @@ package quipu.suites;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.io.Writer;
+import java.net.InetAddress;
+import java.net.Socket;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.OptionalLong;
 import java.util.Properties;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
@@ -23,11 +27,13 @@ import org.apache.kafka.metadata.bootstrap.BootstrapMetadata;
 public final class QuipuNode {
     private static final Duration PATIENCE = Duration.ofSeconds(60);
     private static final String JAAS_FILE = "java.security.auth.login.config";
+    private static final String METRICS_REQUEST = "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
 
     private final Cluster cluster;
     private final SharedServer server;
     private final Translations translations;
     private final int peerPort;
+    private final int httpPort = Ports.take();
     private final Path home;
     private final List<Relay> relays = new ArrayList<>();
 
@@ -132,6 +138,22 @@ public final class QuipuNode {
         }
     }
 
+    /** Returns a gauge of the node, which may be a second old. It is empty while the node has no metrics. */
+    OptionalLong gauge(String name) {
+        try (Socket socket = new Socket(InetAddress.getLoopbackAddress(), httpPort)) {
+            socket.setSoTimeout((int) PATIENCE.toMillis());
+            socket.getOutputStream().write(METRICS_REQUEST.getBytes(StandardCharsets.UTF_8));
+
+            return new String(socket.getInputStream().readAllBytes(), StandardCharsets.UTF_8)
+                    .lines()
+                    .filter(line -> line.startsWith(name + " "))
+                    .mapToLong(line -> Long.parseLong(line.substring(name.length() + 1)))
+                    .findFirst();
+        } catch (IOException e) {
+            throw new UncheckedIOException("broker " + id() + " has no metrics", e);
+        }
+    }
+
     Cluster cluster() {
         return cluster;
     }
@@ -202,6 +224,7 @@ public final class QuipuNode {
         properties.put("quipu.producer.ids.from.zero", "true");
         properties.put("quipu.voters", cluster.voters());
         properties.put("quipu.peer.listen", peerAddress());
+        properties.put("quipu.http.listen", "127.0.0.1:" + httpPort);
         if (!properties.containsKey("log.dirs")) {
             properties.putIfAbsent("log.dir", home.resolve("data").toString());
         }

@@ -6,14 +6,12 @@ import java.util.Map;
 import java.util.OptionalInt;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
-import java.util.stream.Stream;
 import kafka.raft.KafkaRaftManager;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.internals.Topic;
 import org.apache.kafka.common.message.DescribeQuorumResponseData;
 import org.apache.kafka.common.message.DescribeQuorumResponseData.PartitionData;
-import org.apache.kafka.common.message.DescribeQuorumResponseData.ReplicaState;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.requests.ApiError;
 import org.apache.kafka.common.requests.DescribeQuorumRequest;
@@ -26,7 +24,7 @@ import org.apache.kafka.raft.LogOffsetMetadata;
 import org.apache.kafka.raft.RaftLog;
 import org.apache.kafka.server.common.ApiMessageAndVersion;
 
-/** The methods of Kafka's controller, metadata log and metadata loader, answered by DescribeQuorum and Metadata. */
+/** The methods of Kafka's controller, metadata log and metadata loader, answered by requests and metrics. */
 public record QuorumView(QuipuNode node) {
     /** Returns the broker that answers for this node. */
     public Supplier<QuipuNode> broker() {
@@ -82,19 +80,15 @@ public record QuorumView(QuipuNode node) {
         return new LogOffsetMetadata(describe().highWatermark());
     }
 
-    /** Returns the last offset of the metadata log that this broker has fetched. */
+    /** Returns the last offset of the metadata log that this broker has applied. */
     public long lastAppliedOffset() {
         // A broker of Kafka that is down has no loader, and tests do not wait for it.
         if (!node.isServing()) {
             return Long.MAX_VALUE;
         }
 
-        PartitionData quorum = describe();
-        return Stream.concat(quorum.currentVoters().stream(), quorum.observers().stream())
-                .filter(replica -> replica.replicaId() == node.id())
-                .mapToLong(ReplicaState::logEndOffset)
-                .max()
-                .orElse(0) - 1;
+        // DescribeQuorum only tells what the broker has fetched, which it may not know to be committed yet.
+        return node.gauge("kafka_server_raftmetrics_high_watermark").orElse(0) - 1;
     }
 
     private MetadataView metadata() {
