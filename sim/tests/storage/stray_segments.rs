@@ -261,8 +261,65 @@ fn start_notices_another_segment_of_the_same_name_and_length() {
             put(&disk, &segment(base), &bytes(base, later_by));
             disk.mark_moved(moved, Timestamp(i64::MAX));
 
-            let damage = open(&disk).1.logs.remove(0).damage;
-            assert_eq!(damage.is_some(), is_other, "{moved}, {later_by:?}: {damage:?}");
+            for start in ["first", "second"] {
+                let (mut store, mut found) = open(&disk);
+                let damage = found.logs.remove(0).damage;
+                assert_eq!(damage.is_some(), is_other, "{start} start, {moved}, {later_by:?}");
+
+                // The move is older than the next recovery point.
+                disk.mark_moved(moved, Timestamp(i64::MIN));
+                run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+            }
         }
+    }
+}
+
+#[test]
+fn segment_that_was_moved_over_one_of_a_running_broker_is_kept() {
+    for (case, ops) in removals().into_iter().enumerate() {
+        for (time, is_other) in [(3, false), (4, true)] {
+            let disk = stopped(1);
+            let (mut store, _) = open(&disk);
+            let bytes = batch(3, &[time], 100).to_bytes();
+            move_in(&disk, &segment(3), &bytes);
+
+            run(&mut store, ops.clone());
+            run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+            drop(open(&disk));
+
+            assert_eq!(is_anywhere(&disk, &bytes), is_other, "case {case}");
+        }
+    }
+}
+
+#[test]
+fn restart_of_the_metadata_log_waits_for_room_to_keep_a_segment() {
+    let log = LogId::METADATA;
+    let append = |at| StoreOp::Append { log, batches: vec![batch(at, &[at], 100)], roll: false };
+
+    for is_restarted in [false, true] {
+        let disk = SimDisk::new(1);
+        let (mut store, _) = open(&disk);
+        run(&mut store, vec![create(log), append(0)]);
+
+        let first = disk.paths().into_keys().find(|path| path.ends_with("00.log"));
+        let stray = first.expect("the segment").replace("00.log", "20.log");
+        put(&disk, &stray, b"put back");
+        disk.mark_moved(&stray, Timestamp(i64::MIN));
+        disk.refuse_names(".stray");
+
+        let stored = run(&mut store, vec![StoreOp::Restart { log, at: Offset(50), epoch: None }]);
+        assert!(matches!(&stored.failed[..], [failure] if failure.full), "{:?}", stored.failed);
+
+        if is_restarted {
+            drop(store);
+            drop(open(&disk));
+            store = open(&disk).0;
+        }
+        disk.refuse_names(".none");
+        let again = StoreOp::Truncate { log, to: Offset(50) };
+
+        assert!(run(&mut store, vec![again, append(50)]).failed.is_empty());
+        assert_eq!(stray_bytes(&disk), [b"put back"], "restarted: {is_restarted}");
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod high_watermark_file;
 pub(crate) mod journal_frames;
 pub mod kept;
 pub mod meta_properties;
+pub(crate) mod moved;
 pub mod names;
 pub mod origin;
 pub(crate) mod placements;

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use quipu_protocol::ids::Offset;
 
 use crate::disk::{Disk, DiskResult};
+use crate::files::moved::was_moved;
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::LogPoint;
 use crate::recovery::log_files::LogFiles;
-use crate::recovery::moved_files::was_moved;
 
 /// Puts the compacted segments that the recovery point names in their places, and adds the files
 /// that they have replaced to `leftovers`. If the recovery point does not name a compacted segment,

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use quipu_protocol::ids::LogId;
 
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
+use crate::files::moved::was_moved;
 use crate::files::names::{self, FileKind};
 use crate::files::{checksummed_file, kept};
 use crate::recovery::journal_holes::{Appends, Holes, Segment};
 use crate::recovery::journal_reader::{self, JournalAppends};
-use crate::recovery::moved_files::was_moved;
 use crate::recovery::{doubtful_appends, overwritten_batches};
 
 /// The journals whose appends are in their segments.

@@ -12,6 +12,7 @@ use crate::disk::{Disk, DiskResult};
 use crate::error::LogDamage;
 use crate::error::SalvageRefusal;
 use crate::error::StorageError;
+use crate::files::moved::looks_moved;
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::LogPoint;
 use crate::files::{epoch_file, gap_bound, kept, truncated_tails};
@@ -22,7 +23,7 @@ use crate::recovery::log_files::{
     FoundLog, LogFiles, check_last_batch, check_lengths, drop_trimmed, list_files, newest_snapshot,
     standing, truncate_preallocated,
 };
-use crate::recovery::moved_files::{check_moved_segments, was_moved};
+use crate::recovery::moved_files::check_moved_segments;
 use crate::recovery::producers::recover_producers;
 use crate::recovery::rescan_marker;
 use crate::recovery::scan_from_recovery_point::{ScannedLog, scan};
@@ -149,7 +150,7 @@ fn recover_files<D: Disk>(
 ) -> Result<RecoveredLog, RecoveryError> {
     if let Some(point) = found.trusted_point() {
         check_lengths(dir, point, files)?;
-        check_moved_segments(&store.shared.disk, dir, point, files)?;
+        check_moved_segments(&store.shared.disk, dir, point, files, found.clean)?;
         if !found.clean {
             check_last_batch(&store.shared.disk, dir, point, files)?;
         }
@@ -241,15 +242,17 @@ fn finish_restart<D: Disk>(
 ) -> Result<RecoveredLog, RecoveryError> {
     let snapshot = newest_snapshot(&store.shared.disk, dir, files, Some(point), leftovers)?;
 
-    for base in files.segments.keys() {
-        if was_moved(&store.shared.disk, &names::file(dir, *base, FileKind::Log)) {
-            kept::rename_stray(&store.shared.disk, dir, *base)?;
-            store.shared.note_kept(dir);
-        }
+    // An earlier start may have written the recovery point again, so the time of a move says nothing.
+    let is_moved =
+        |base: &Offset| looks_moved(&store.shared.disk, &names::file(dir, *base, FileKind::Log));
+    let (strays, old_segments): (BTreeSet<_>, _) =
+        files.segments.keys().copied().partition(is_moved);
+    if !strays.is_empty() {
+        store.shared.note_kept(dir);
     }
 
     let new = NewStart { at: point.end, epoch: point.epochs.last().map(|e| e.epoch) };
-    let pending_reset = match sweep(&store.shared.disk, dir, new.at) {
+    let pending_reset = match sweep(&store.shared.disk, dir, new.at, &old_segments) {
         Ok(file) => {
             store.shared.disk.sync(&[file], &["", dir])?;
             PendingReset::Made
@@ -267,6 +270,7 @@ fn finish_restart<D: Disk>(
         epochs_changed: true,
         snapshot: snapshot.as_ref().map(|(at, epoch, _)| (*at, *epoch)),
         pending_reset: Some(pending_reset),
+        old_segments,
         gap_bound: recover_gap_bound(store, dir, files, new.at)?,
         ..LogWriter::new(store.shared.put(point.log, state), new.at)
     };

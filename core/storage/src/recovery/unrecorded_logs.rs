@@ -8,11 +8,11 @@ use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::time::Timestamp;
 
 use crate::disk::{Disk, DiskResult};
+use crate::files::moved::was_moved;
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::LogPoint;
 use crate::files::synced_ends;
 use crate::recovery::log_files::{FoundLog, LogFiles};
-use crate::recovery::moved_files::was_moved;
 use crate::writer::store::Store;
 
 /// What shows that the last run has written records which its recovery point lacks.

@@ -41,6 +41,8 @@ pub(crate) struct LogWriter {
     pub(crate) known_at: Option<(Offset, LeaderEpoch)>,
     /// Set while the log restarts, until the recovery point on disk names its new segment.
     pub(crate) pending_reset: Option<PendingReset>,
+    /// The segments that the pending restart may remove.
+    pub(crate) old_segments: BTreeSet<Offset>,
     /// Set while a log that was truncated inside a gap lacks the empty batch that ends there: the
     /// new end, and the leader epoch of the gap.
     pub(crate) fills_to: Option<(Offset, LeaderEpoch)>,
@@ -66,6 +68,7 @@ impl LogWriter {
             damaged: None,
             known_at: None,
             pending_reset: None,
+            old_segments: BTreeSet::new(),
             fills_to: None,
             gap_bound: None,
             unsaved_tail: None,

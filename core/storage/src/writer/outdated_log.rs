@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::files::checksummed_file::{remove_dir_if_there, remove_if_there};
 use crate::files::kept;
+use crate::files::moved::looks_moved;
 use crate::files::recovery_point::LogPoint;
 use crate::locks::read;
 use crate::writer::log_writer::LogWriter;
@@ -103,7 +104,7 @@ fn has_moved_segments<D: Disk>(disk: &D, dir: &str) -> DiskResult<bool> {
         listed => listed?,
     };
 
-    let was_moved = |path: &str| disk.moved_at(path).is_some();
     let mut segments = entries.iter().filter(|(name, _)| kept::is_segment(name));
-    Ok(was_moved(dir) || segments.any(|(name, _)| was_moved(&format!("{dir}/{name}"))))
+    Ok(looks_moved(disk, dir)
+        || segments.any(|(name, _)| looks_moved(disk, &format!("{dir}/{name}"))))
 }

@@ -1,8 +1,11 @@
 //! The state of a log whose restart at another offset is not finished (see `reset_log.rs`).
 
+use std::collections::BTreeSet;
+
 use quipu_protocol::ids::{LeaderEpoch, Offset};
 
 use crate::disk::{Disk, DiskResult};
+use crate::files::kept;
 use crate::files::names::{self, FileKind, Named};
 use crate::ops::EpochStart;
 
@@ -31,17 +34,31 @@ impl NewStart {
     }
 }
 
-/// Removes all files of a log but its snapshots, and creates the file of its first segment. The
-/// caller syncs the file and the directory.
-pub(crate) fn sweep<D: Disk>(disk: &D, dir: &str, base: Offset) -> DiskResult<D::File> {
-    for (name, _) in disk.list(dir)?.into_iter().filter(|(_, bytes)| bytes.is_some()) {
-        if matches!(
-            names::parse(&name),
-            Some(Named::File(..) | Named::Cleaned(..) | Named::Epochs | Named::Tmp)
-        ) {
-            disk.remove(&format!("{dir}/{name}"))?;
+/// Removes all files of a log but its snapshots, and creates the file of its first segment. Segments
+/// that are not among `old` are set aside. The caller syncs the file and the directory.
+pub(crate) fn sweep<D: Disk>(
+    disk: &D,
+    dir: &str,
+    base: Offset,
+    old: &BTreeSet<Offset>,
+) -> DiskResult<D::File> {
+    let mut strays = Vec::new();
+
+    for (name, bytes) in disk.list(dir)?.into_iter().filter(|(_, bytes)| bytes.is_some()) {
+        match names::parse(&name) {
+            Some(Named::File(base, FileKind::Log)) if bytes > Some(0) && !old.contains(&base) => {
+                strays.push(base);
+            }
+            Some(Named::File(..) | Named::Cleaned(..) | Named::Epochs | Named::Tmp) => {
+                disk.remove(&format!("{dir}/{name}"))?;
+            }
+            _ => {}
         }
     }
 
+    // These come last, because the removals make room for their new names.
+    for stray in strays {
+        kept::rename_stray(disk, dir, stray)?;
+    }
     disk.create(&names::file(dir, base, FileKind::Log))
 }

@@ -13,11 +13,14 @@
 //! whose restarts follow each other in a round take each step together.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use quipu_protocol::ids::{LogId, Offset};
 
 use crate::disk::Disk;
 use crate::error::StoreError;
+use crate::files::moved::looks_moved;
+use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::ProducersKept;
 use crate::locks::{read, write};
 use crate::segment::log_state::{Segment, SegmentView};
@@ -58,13 +61,25 @@ impl<D: Disk> Store<D> {
         // recovery point changes.
         self.sync_everything()?;
         self.keep_if(&mut logs, |store, log, new| {
-            // A broker needs its metadata to free space.
-            if !store.set_strays_aside(log)? && log != LogId::METADATA {
-                let why = "its directory may have segments that are not its own";
-                return Err(store.take_offline(log, why.to_owned()));
+            let may_have_strays = !store.set_strays_aside(log)?;
+            let mut old_segments = store.own_segments(log);
+
+            if may_have_strays {
+                // A broker needs its metadata to free space, so the sweep tries again for that log.
+                if log != LogId::METADATA {
+                    let why = "its directory may have segments that are not its own";
+                    return Err(store.take_offline(log, why.to_owned()));
+                }
+
+                let dir = Arc::clone(&read(&store.writer(log).state).dir);
+                let path = |base: &Offset| names::file(&dir, *base, FileKind::Log);
+                old_segments.retain(|base| !looks_moved(&store.shared.disk, &path(base)));
+                store.note_kept(&dir);
             }
 
-            store.writer(log).pending_reset = Some(PendingReset::Due(new));
+            let writer = store.writer(log);
+            writer.pending_reset = Some(PendingReset::Due(new));
+            writer.old_segments = old_segments;
             Ok(())
         })?;
 
@@ -175,7 +190,8 @@ impl<D: Disk> Store<D> {
         let view = read(&self.writer(log).state).view(log, 0);
         let disk = self.shared.disk.clone();
         let made = if self.writer(log).has_no_files { disk.create_dir(&view.dir) } else { Ok(()) };
-        let made = made.and_then(|()| sweep(&disk, &view.dir, view.span.base));
+        let old_segments = &self.writer(log).old_segments;
+        let made = made.and_then(|()| sweep(&disk, &view.dir, view.span.base, old_segments));
         let file = self.or_full(log, made)?;
 
         self.shared.files.put(view.key, file.clone(), 1);
