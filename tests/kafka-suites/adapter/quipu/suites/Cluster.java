@@ -30,7 +30,7 @@ public final class Cluster {
 
     /** Returns the port between nodes for an id. It stays when a test replaces a broker by one with other configs. */
     int peerPort(int id) {
-        return peerPorts.computeIfAbsent(id, unused -> Ports.take());
+        return peerPorts.computeIfAbsent(id, unused -> Ports.takeForPeers());
     }
 
     QuipuNode node(int id) {

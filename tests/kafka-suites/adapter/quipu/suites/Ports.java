@@ -6,19 +6,36 @@ import java.net.ServerSocket;
 import java.net.Socket;
 import java.util.Arrays;
 
-/** The ports that run.py has reserved for this JVM. */
+/** Some of the ports that run.py has reserved for this JVM. */
 final class Ports {
     private static final int[] RESERVED =
             Arrays.stream(System.getProperty("suites.ports").split(",")).mapToInt(Integer::parseInt).toArray();
 
-    private static int next;
+    /** A node keeps its port between nodes from one test to the next, so no listener may get that port meanwhile. */
+    private static final Ports OF_PEERS = new Ports(0, RESERVED.length / 4);
+    private static final Ports OF_LISTENERS = new Ports(RESERVED.length / 4, RESERVED.length);
 
-    private Ports() {}
+    private final int[] ports;
+    private int next;
 
-    /** Returns a free port. Ports are used in turn, so that a client that a test leaves open misses the next cluster. */
-    static synchronized int take() {
-        for (int attempt = 0; attempt < RESERVED.length; attempt++) {
-            int port = RESERVED[next++ % RESERVED.length];
+    private Ports(int from, int to) {
+        ports = Arrays.copyOfRange(RESERVED, from, to);
+    }
+
+    /** Returns a free port for a listener. */
+    static int take() {
+        return OF_LISTENERS.nextFree();
+    }
+
+    /** Returns a free port for the traffic between nodes. */
+    static int takeForPeers() {
+        return OF_PEERS.nextFree();
+    }
+
+    /** Ports are used in turn, so that a client that a test leaves open misses the next cluster. */
+    private synchronized int nextFree() {
+        for (int attempt = 0; attempt < ports.length; attempt++) {
+            int port = ports[next++ % ports.length];
             try (ServerSocket probe = listen(port)) {
                 return probe.getLocalPort();
             } catch (IOException e) {

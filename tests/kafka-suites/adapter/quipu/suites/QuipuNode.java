@@ -26,6 +26,7 @@ import org.apache.kafka.metadata.bootstrap.BootstrapMetadata;
 /** One Quipu process, which a test may stop and start again. */
 public final class QuipuNode {
     private static final Duration PATIENCE = Duration.ofSeconds(60);
+    private static final long LONGEST_BACKOFF_MS = 1200;
     private static final String JAAS_FILE = "java.security.auth.login.config";
     private static final String METRICS_REQUEST = "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
 
@@ -95,9 +96,16 @@ public final class QuipuNode {
             controller.startFor(this);
         }
 
+        boolean isRestart = process != null && !isRunning();
+        long stoppedNanos = lastRunningNanos;
+
         launch();
         await("it serves clients", this::listsItself);
         isServing = true;
+
+        if (isRestart) {
+            outwaitReconnectBackoff(Duration.ofNanos(System.nanoTime() - stoppedNanos));
+        }
     }
 
     /**
@@ -257,6 +265,15 @@ public final class QuipuNode {
                 }
             }
         }
+    }
+
+    /**
+     * Waits until clients may connect again. Quipu restarts within their backoff, during which a consumer fails its requests
+     * without sending them. Tests rely on the slower start of a JVM broker. The backoff begins at 50 ms and doubles up to a
+     * second, with 20% of jitter.
+     */
+    private static void outwaitReconnectBackoff(Duration downtime) {
+        Utils.sleep(Math.min(100 + 2 * downtime.toMillis(), LONGEST_BACKOFF_MS));
     }
 
     private boolean listsItself() {
