@@ -11,27 +11,28 @@ use crate::remote::{Format, Remote, put};
 /// Flags of `quipu cluster elect`.
 #[derive(Args, Debug)]
 #[command(after_help = HELP)]
-#[command(group = ArgGroup::new("which").args(["topic", "all"]).required(true))]
+#[command(group = ArgGroup::new("which").args(["topic", "all"]))]
 pub(crate) struct ElectArgs {
     /// Only partitions of this topic
     #[arg(short, long)]
     topic: Option<String>,
     /// Only this partition of the topic; may be given more than once
-    #[arg(short, long, conflicts_with = "all", value_parser = clap::value_parser!(i32).range(0..))]
+    #[arg(short, long, requires = "topic", conflicts_with = "all")]
+    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
-    /// All topics, including the internal ones
+    /// All topics, including the internal ones [default, except with --unclean]
     #[arg(long)]
     all: bool,
     /// Let a running replica lead each partition that has no leader. Records that only other
     /// replicas have are lost [default: put the preferred leaders back]
-    #[arg(long)]
+    #[arg(long, requires = "which")]
     unclean: bool,
     #[command(flatten)]
     remote: Remote,
 }
 
 const HELP: &str = "Examples:
-  quipu cluster elect --all                     put all preferred leaders back
+  quipu cluster elect                           put all preferred leaders back
   quipu cluster elect --unclean -t orders -p 0  continue without the records of a broker \
   that is lost for good";
 

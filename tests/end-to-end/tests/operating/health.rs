@@ -3,9 +3,10 @@
 
 use std::time::{Duration, Instant};
 
+use quipu_end_to_end::kafka::until;
 use quipu_end_to_end::manual_cluster::{ManualCluster, Told};
 
-use super::THREE;
+use super::{THREE, done};
 
 /// The timeout until the brokers notice that one is down and the commands report it.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -81,4 +82,35 @@ fn health_and_doctor_report_dead_brokers_with_a_remedy() {
         cluster.start(id, &["--voters", &voters]);
     }
     cluster.healthy(&THREE);
+}
+
+#[test]
+fn command_that_doctor_prints_puts_the_preferred_leaders_back() {
+    let mut cluster = ManualCluster::new(3, &["default.replication.factor=3"]);
+    let voters = cluster.voters(&THREE);
+    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
+    cluster.in_sync(&THREE);
+    done(&cluster, &["topic", "create", "orders", "--partitions", "3"]);
+
+    cluster.stop(3);
+    cluster.start(3, &["--voters", &voters]);
+    cluster.in_sync(&THREE);
+
+    let mut printed = None;
+    until("doctor prints the command", PATIENCE, || {
+        let advice = cluster.quipu(&THREE, &["doctor"]).text;
+        let command = advice.lines().find(|line| line.trim().starts_with("quipu cluster elect"));
+        printed = command.map(str::to_owned);
+        printed.is_some()
+    });
+
+    // The helper names the brokers itself.
+    let printed = printed.unwrap();
+    let words = printed.split_whitespace().skip(1).take_while(|word| *word != "-b");
+    let elected = done(&cluster, &Vec::from_iter(words));
+    assert!(elected.contains("new leaders: orders-"), "{elected}");
+
+    // An election that can lose records still needs its topics named.
+    let unclean = cluster.quipu(&THREE, &["cluster", "elect", "--unclean"]);
+    assert!(unclean.code == 2 && unclean.text.contains("--all"), "{unclean:?}");
 }
