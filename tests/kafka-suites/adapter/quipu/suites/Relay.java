@@ -15,6 +15,12 @@ import org.apache.kafka.common.utils.Utils;
  * then copies the bytes of both directions unchanged.
  */
 final class Relay {
+    /**
+     * How long a new connection waits. A consumer's thread looks for the coordinator as soon as it can. Tests that expect a topic's
+     * denial before the group's need the time to assign their partitions first.
+     */
+    private static final long CONNECT_MS = 100;
+
     private final ServerSocket server;
     private final Thread acceptor;
     private final List<Closeable> sockets = new CopyOnWriteArrayList<>();
@@ -41,7 +47,10 @@ final class Relay {
     private void connect(Socket client, Socket broker) throws IOException {
         broker.setSoTimeout(0);
         sockets.addAll(List.of(client, broker));
-        copiers.add(start(() -> copy(client, broker)));
+        copiers.add(start(() -> {
+            Utils.sleep(CONNECT_MS);
+            copy(client, broker);
+        }));
         copiers.add(start(() -> copy(broker, client)));
     }
 
