@@ -1,6 +1,7 @@
 """`cargo install` from the last commit, outside the checkout."""
 
 import contextlib
+import os
 import pathlib
 import sys
 import tempfile
@@ -15,8 +16,11 @@ BUILD_S = 1800
 
 def cargo_installs_the_last_commit():
     with tempfile.TemporaryDirectory() as root:
-        build = ["--locked", "--debug", "--target-dir", ROOT / "target"]
-        sh("cargo", "install", "--git", ROOT.as_uri(), "quipu", "--root", root, *build, timeout=BUILD_S, cwd=root)
+        # Cargo moves the program out of its target directory. Only the compiled packages are shared, because other
+        # tests use target/debug/quipu.
+        apart = os.environ | {"CARGO_BUILD_BUILD_DIR": str(ROOT / "target"), "CARGO_TARGET_DIR": f"{root}/target"}
+        install = ["cargo", "install", "--git", ROOT.as_uri(), "quipu", "--root", root, "--locked", "--debug"]
+        sh(*install, timeout=BUILD_S, cwd=root, env=apart)
         binary = pathlib.Path(root, "bin/quipu")
 
         with serving(binary, root) as address:

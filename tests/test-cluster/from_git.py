@@ -24,8 +24,9 @@ def test_wheel_from_a_git_url(tmp_path):
     pip = tmp_path / "venv/bin/pip"
     sh(sys.executable, "-m", "venv", tmp_path / "venv", env=WITHOUT_BINARY)
 
-    # A debug build takes a third of the time.
-    quickly = WITHOUT_BINARY | {"MATURIN_PEP517_ARGS": "--profile dev", "CARGO_TARGET_DIR": str(ROOT / "target")}
+    # A debug build takes a third of the time. It shares the compiled packages, but must not replace target/debug/quipu.
+    apart = {"CARGO_BUILD_BUILD_DIR": str(ROOT / "target"), "CARGO_TARGET_DIR": str(tmp_path / "target")}
+    quickly = WITHOUT_BINARY | apart | {"MATURIN_PEP517_ARGS": "--profile dev"}
     package = f"git+{ROOT.as_uri()}#subdirectory=server/testing/python"
     sh(pip, "install", package, "-r", ROOT / "tests/test-cluster/requirements.txt", env=quickly)
 
