@@ -147,6 +147,16 @@ impl ManualCluster {
         (member.process, member.lives) = (process, lives);
     }
 
+    /// Starts these brokers as the voters of a cluster, and waits until they are in sync. Returns
+    /// their value of `--voters`.
+    pub fn start_voters(&mut self, ids: &[i32]) -> String {
+        let voters = self.voters(ids);
+        ids.iter().for_each(|id| self.start(*id, &["--voters", &voters]));
+
+        self.in_sync(ids);
+        voters
+    }
+
     /// Returns the process of a broker.
     pub fn process(&mut self, id: i32) -> &mut Process {
         &mut self.members[place(id)].process

@@ -77,9 +77,7 @@ fn each_limit_serves_its_value_and_refuses_more() {
     let mut cluster = ManualCluster::new(3, &configs);
     cluster.memory_bytes = Some(MEMORY_BYTES);
 
-    let voters = cluster.voters(&THREE);
-    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
-    cluster.in_sync(&THREE);
+    cluster.start_voters(&THREE);
 
     let Some(Response::Metadata(first)) = call(cluster.address(1), &metadata(0)) else {
         panic!("no metadata")

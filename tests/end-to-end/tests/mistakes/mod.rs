@@ -47,9 +47,7 @@ fn single(configs: &[&str]) -> ManualCluster {
 /// value of `--voters`.
 fn three(configs: &[&str]) -> (ManualCluster, String) {
     let mut cluster = ManualCluster::new(3, configs);
-    let voters = cluster.voters(&THREE);
-    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
-    cluster.in_sync(&THREE);
+    let voters = cluster.start_voters(&THREE);
     cluster.elected_by(&THREE, &THREE);
     (cluster, voters)
 }

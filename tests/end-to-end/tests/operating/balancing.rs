@@ -23,9 +23,7 @@ pub(crate) fn balance(cluster: &ManualCluster, ids: &[i32], flags: &[&str]) -> V
 /// Starts three voters with one record in each partition of `orders`. Then a fourth broker joins.
 fn grown(config: &str) -> ManualCluster {
     let mut cluster = ManualCluster::new(5, &["quipu.balancer.interval.ms=600", config]);
-    let voters = cluster.voters(&THREE);
-    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
-    cluster.in_sync(&THREE);
+    cluster.start_voters(&THREE);
 
     done(&cluster, &["topic", "create", "orders", "-p", &PARTITIONS.to_string(), "-r", "3"]);
     let records: Vec<Record> = (0..PARTITIONS).map(|at| Record::of(at, "kept")).collect();

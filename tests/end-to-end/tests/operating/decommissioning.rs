@@ -12,9 +12,7 @@ const PARTITIONS: i32 = 4;
 /// Starts four voters, with one record in each partition of `orders`.
 fn four() -> ManualCluster {
     let mut cluster = ManualCluster::new(4, &["broker.session.timeout.ms=9000"]);
-    let voters = cluster.voters(&FOUR);
-    FOUR.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
-    cluster.in_sync(&FOUR);
+    cluster.start_voters(&FOUR);
 
     done(&cluster, &["topic", "create", "orders", "-p", &PARTITIONS.to_string(), "-r", "3"]);
     let records: Vec<Record> = (0..PARTITIONS).map(|at| Record::of(at, "kept")).collect();

@@ -28,9 +28,7 @@ const CONFIGS: [&str; 5] = [
 #[test]
 fn cluster_grows_and_shrinks_under_a_pipeline() {
     let mut cluster = ManualCluster::new(SIX.len(), &CONFIGS);
-    let voters = cluster.voters(&THREE);
-    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
-    cluster.in_sync(&THREE);
+    let voters = cluster.start_voters(&THREE);
     fill(&cluster);
 
     let pipelines = Pipelines::start(&cluster.bootstrap(&SIX), &[]);

@@ -39,9 +39,7 @@ fn say(cluster: &ManualCluster, asked: &[i32], words: &[&str]) {
 #[test]
 fn health_and_doctor_report_dead_brokers_with_a_remedy() {
     let mut cluster = ManualCluster::new(3, &["default.replication.factor=3"]);
-    let voters = cluster.voters(&THREE);
-    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
-    cluster.in_sync(&THREE);
+    let voters = cluster.start_voters(&THREE);
     for words in [&["topic", "create", "whole"][..], &["topic", "create", "alone", "-r", "1"]] {
         let made = cluster.quipu(&THREE, words);
         assert_eq!(made.code, 0, "{made:?}");
@@ -87,9 +85,7 @@ fn health_and_doctor_report_dead_brokers_with_a_remedy() {
 #[test]
 fn command_that_doctor_prints_puts_the_preferred_leaders_back() {
     let mut cluster = ManualCluster::new(3, &["default.replication.factor=3"]);
-    let voters = cluster.voters(&THREE);
-    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
-    cluster.in_sync(&THREE);
+    let voters = cluster.start_voters(&THREE);
     done(&cluster, &["topic", "create", "orders", "--partitions", "3"]);
 
     cluster.stop(3);
@@ -104,7 +100,7 @@ fn command_that_doctor_prints_puts_the_preferred_leaders_back() {
         printed.is_some()
     });
 
-    // The helper names the brokers itself.
+    // `done` adds `--bootstrap`, so the printed `-b` and its addresses are left out.
     let printed = printed.unwrap();
     let words = printed.split_whitespace().skip(1).take_while(|word| *word != "-b");
     let elected = done(&cluster, &Vec::from_iter(words));

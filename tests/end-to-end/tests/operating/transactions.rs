@@ -23,9 +23,7 @@ fn begin(cluster: &ManualCluster, id: &str) -> BaseProducer {
 #[test]
 fn only_a_transaction_that_hangs_is_aborted() {
     let mut cluster = ManualCluster::new(3, &["default.replication.factor=3"]);
-    let voters = cluster.voters(&THREE);
-    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
-    cluster.in_sync(&THREE);
+    cluster.start_voters(&THREE);
     done(&cluster, &["topic", "create", "orders"]);
     begin(&cluster, "done").commit_transaction(PATIENCE).expect("the transaction is committed");
     let _open = begin(&cluster, "open");
