@@ -87,8 +87,16 @@ class Cluster(Layout):
         for node, process in self.processes.items():
             process.wait_until("it listens", lambda node=node: accepts(self.ports[node - 1]))
 
-        until(lambda: self.attempt("topic", "list").returncode == 0)
+        # A broker answers as soon as it is active itself, which may be before the others are.
+        for node in self.processes:
+            until(lambda node=node: self.active_brokers(node) >= self.processes.keys())
         return self
+
+    def active_brokers(self, node):
+        """Returns the ids of the brokers that one of them names as active."""
+        done = attempt("cluster", "info", "--format=json", "-b", f"127.0.0.1:{self.ports[node - 1]}")
+        brokers = json.loads(done.stdout)["brokers"] if done.returncode == 0 else []
+        return {broker["broker"] for broker in brokers if not broker["fenced"]}
 
     def stop(self, *ids):
         for node in ids or list(self.processes):
