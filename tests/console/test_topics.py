@@ -148,7 +148,9 @@ class Topics(SharedClusterTest):
         def names():
             return visitor.page.locator("tbody tr").get_by_role("link", name="sorted-").all_inner_texts()
 
+        # The console keeps its list of topics for a second, so the first page may lack the newest.
         visitor.open("topics", search="sorted-")
+        expect(visitor.row("sorted-")).to_have_count(3)
         visitor.sees("1,200")
         visitor.follow("Sort by Records")
         self.assertEqual(names(), ["sorted-10", "sorted-11", "sorted-9"])
