@@ -71,8 +71,8 @@ pub(crate) fn hand_over(
     }
 }
 
-/// Returns an in-sync replica that can do better. One with a wrong clock comes last: it can at
-/// least take writes.
+/// Returns an in-sync replica that can do better. Those with a wrong clock, and then those in
+/// maintenance, come last: they can at least take writes.
 pub(crate) fn successor(
     metadata: &Metadata,
     controller: &ActiveController,
@@ -82,17 +82,15 @@ pub(crate) fn successor(
 ) -> Option<BrokerId> {
     let is_fit = |id: &BrokerId| {
         metadata.draft().is_active(*id)
-            && !metadata.draft().is_in_maintenance(*id)
             && !late.contains(id)
             && !controller.has_disk_trouble(*id, now)
     };
 
-    state
-        .isr
-        .iter()
-        .copied()
-        .filter(is_fit)
-        .min_by_key(|id| controller.has_wrong_clock(metadata, *id))
+    let drawbacks = |id: &BrokerId| {
+        (metadata.draft().is_in_maintenance(*id), controller.has_wrong_clock(metadata, *id))
+    };
+
+    state.isr.iter().copied().filter(is_fit).min_by_key(drawbacks)
 }
 
 /// Returns the record that makes another in-sync replica the leader.

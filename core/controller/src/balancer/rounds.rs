@@ -187,7 +187,8 @@ fn hand_over(
 ) -> Option<MetadataRecord> {
     let Standings { controller, now, .. } = standings;
     let late = controller.late_brokers(now);
-    let successor = failing_leaders::successor(metadata, controller, state, &late, now)?;
+    let successor = failing_leaders::successor(metadata, controller, state, &late, now)
+        .filter(|id| !metadata.draft().is_in_maintenance(*id))?;
 
     Some(failing_leaders::new_leader(log, successor))
 }

@@ -1,6 +1,7 @@
 //! Disks that hang, fill up or fail reads: the broker notices, others take over, and it comes back
 //! by itself.
 
+use quipu_metadata::cluster::balancer::state::{BalancerRecord, Exclusion};
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::partition::PartitionChange;
 use quipu_metadata::cluster::records::MetadataRecord;
@@ -354,6 +355,32 @@ fn full_leader_hands_over_while_another_disk_has_room() {
     trio.rigs[0].free_bytes = 1 << 40;
     trio.run(6_000);
     assert_eq!(write(&mut trio, 0), ErrorCode::NONE);
+}
+
+#[test]
+fn broker_in_maintenance_is_the_last_to_take_over_from_a_full_leader() {
+    let mut trio = Trio::new();
+    trio.raise_level(FeatureLevel::BALANCER);
+    let log = led_by(&mut trio, 0);
+    let maintain = |id| BalancerRecord::ExclusionSet(BrokerId(id), Some(Exclusion::Maintenance));
+    trio.decide_records(vec![maintain(2).into()]);
+
+    for (full, successor) in [(0, 2), (2, 1)] {
+        trio.rigs[full].free_bytes = 0;
+        trio.decide(1_000 * (full as i64 + 1));
+        trio.run(10_000);
+        assert_eq!(leader_of(&trio, 1, log), Some(successor));
+    }
+
+    // The leadership does not go back and forth between brokers in maintenance.
+    trio.decide_records(vec![maintain(1).into()]);
+    trio.rigs[0].free_bytes = 1 << 40;
+    trio.run(60_000);
+    assert_eq!(trio.rigs[1].broker.image().partition(log).unwrap().leader_epoch.0, 2);
+
+    trio.rigs[2].free_bytes = 1 << 40;
+    trio.run(60_000);
+    assert_eq!(leader_of(&trio, 1, log), Some(2));
 }
 
 #[test]
