@@ -46,7 +46,7 @@ pub struct CommittedMetadata {
 }
 
 /// Identifies a batch: its base offset, leader epoch and hash.
-type Key = (i64, i32, u64);
+pub(crate) type Key = (i64, i32, u64);
 
 /// The disks that have a batch.
 #[derive(Clone, Debug, Default)]
@@ -60,7 +60,7 @@ struct Held {
 /// A broker and the id of its directory. An emptied directory gets a new id.
 type Disk = (usize, [u8; 16]);
 
-fn key(batch: &Written) -> Key {
+pub(crate) fn key(batch: &Written) -> Key {
     (batch.base, batch.epoch, batch.hash)
 }
 
@@ -116,6 +116,11 @@ impl CommittedMetadata {
                 self.beyond(log, high).take_while(|batch| self.majority_had(batch, &voters));
             self.alleged = earlier.chain(there.map(|batch| (*batch, epoch))).collect();
         }
+    }
+
+    /// Returns the batches that only a broker with a damaged disk reports as committed.
+    pub(crate) fn alleged(&self) -> impl DoubleEndedIterator<Item = &Written> {
+        self.alleged.iter().map(|(batch, _)| batch)
     }
 
     /// Returns the batches committed before an epoch. The leader of that epoch must have them. A

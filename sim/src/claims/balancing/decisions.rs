@@ -12,7 +12,7 @@ use quipu_core::ids::{BrokerId, LogId};
 use super::{FEW_AT_ONCE, HEALS_LATE, KEEPS_REPLICAS, OPERATORS_FIRST, RESTARTS_MOVE_NOTHING};
 use crate::claims::Verdict;
 use crate::claims::load::Named;
-use crate::committed_metadata::CommittedMetadata;
+use crate::committed_metadata::{CommittedMetadata, Key, key};
 use crate::world::event_queue::Moment;
 
 /// The claims that a record has given something to judge, with their verdicts.
@@ -28,6 +28,9 @@ pub(crate) struct Decisions {
     restarts_from: Option<Moment>,
     /// The number of batches that are in the image.
     batches: usize,
+    /// When a broker with a damaged disk reported a batch as committed. Another broker may confirm
+    /// that much later, and for many batches at once.
+    alleged_at: BTreeMap<Key, Moment>,
     /// The last partition that has changed, as it was before.
     changed: Option<(LogId, PartitionState)>,
     /// The replication factors of the partitions that the balancer moves.
@@ -57,6 +60,7 @@ impl Decisions {
             moved_at: 0,
             restarts_from,
             batches: 0,
+            alleged_at: BTreeMap::new(),
             changed: None,
             factors: BTreeMap::new(),
             absent_since: BTreeMap::new(),
@@ -69,10 +73,17 @@ impl Decisions {
     pub(crate) fn follow(&mut self, now: Moment, metadata: &CommittedMetadata) -> Verdicts {
         let mut verdicts = Verdicts::new();
 
+        for batch in metadata.alleged().rev() {
+            if *self.alleged_at.entry(key(batch)).or_insert(now) < now {
+                break;
+            }
+        }
+
         for batch in metadata.batches.iter().skip(self.batches) {
-            verdicts.extend(
-                self.committed(now, metadata.records(batch).iter().map(|(_, record)| record)),
-            );
+            let at = self.alleged_at.get(&key(batch)).copied().unwrap_or(now);
+            let records = metadata.records(batch).iter().map(|(_, record)| record);
+
+            verdicts.extend(self.committed(at, records));
         }
 
         self.batches = metadata.batches.len();
@@ -225,7 +236,7 @@ impl Decisions {
             let disk_since = self.offline_dir_since.get(source).filter(|_| is_out);
             let since = self.absent_since.get(source).into_iter().chain(disk_since).min();
 
-            let gone_for = since.map_or(0, |since| now - since);
+            let gone_for = since.map_or(0, |since| now.saturating_sub(*since));
             if gone_for < least {
                 let gone_ms = gone_for / 1_000;
                 return Err(format!(
