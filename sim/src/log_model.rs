@@ -224,6 +224,11 @@ impl BrokerModel {
                 written.iter().for_each(|batch| log.push(*batch));
             }
             StoreOp::Truncate { log, to } => {
+                // A checkpoint that is under way does not guarantee the records that follow.
+                for end in self.checkpoints.iter_mut().filter_map(|(.., ends)| ends.get_mut(log)) {
+                    *end = to.0.min(*end);
+                }
+
                 let log = self.logs.entry(*log).or_default();
                 log.truncate(to.0);
                 log.vouched = log.vouched.min(to.0);
