@@ -7,7 +7,7 @@ mod web_ports;
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,11 +92,8 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
         }
     }
 
-    let web = WebPorts {
-        monitoring: Monitoring::start(&draft)?,
-        console: draft.console.take().map(ConsolePlan::bind).transpose()?,
-        registry: draft.registry.take().map(RegistryPlan::bind).transpose()?,
-    };
+    let first_dir = PathBuf::from(draft.settings.log_dir());
+    let web = bind_web_ports(&mut draft).map_err(|e| with_user_of(&first_dir, e))?;
     let voters = match &draft.search {
         Some(search) => {
             let found = find_voters(search, &draft.protection.peers, &mut starting.signals);
@@ -111,6 +108,21 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     let mut plan = draft.plan(voters.as_deref()).map_err(ServeError::all)?;
     plan.listeners = spread(&plan.listeners)?;
     start(args, &runtime, &plan, log_filter, web, voters, starting)
+}
+
+fn bind_web_ports(draft: &mut Draft) -> Result<WebPorts, ServeError> {
+    Ok(WebPorts {
+        monitoring: Monitoring::start(draft)?,
+        console: draft.console.take().map(ConsolePlan::bind).transpose()?,
+        registry: draft.registry.take().map(RegistryPlan::bind).transpose()?,
+    })
+}
+
+/// Names the process that uses a data directory, if any does: it is the likely owner of a port.
+fn with_user_of(data_dir: &Path, error: ServeError) -> ServeError {
+    let in_use = DataDir::in_use(data_dir).map(ServeError::from);
+
+    ServeError::Several(in_use.into_iter().chain([error]).collect())
 }
 
 fn build_runtime(settings: &Settings) -> io::Result<Runtime> {
@@ -169,10 +181,7 @@ fn start(
     // Ports are bound before the data directory is opened: the same command run twice must not
     // recover the logs of a running broker.
     let ports = runtime.block_on(Ports::bind(&options));
-    let ports = ports.map_err(|e| {
-        let in_use = DataDir::in_use(&plan.data_dir).map(ServeError::from);
-        ServeError::Several(in_use.into_iter().chain([cannot_start(e)]).collect())
-    })?;
+    let ports = ports.map_err(|e| with_user_of(&plan.data_dir, cannot_start(e)))?;
 
     let held = HeldDirs::hold(plan)?;
     let data_dir = &held.first;

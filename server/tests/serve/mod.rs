@@ -13,6 +13,7 @@ use quipu_launcher::addresses;
 use quipu_launcher::process::Process;
 use rustix::process::Signal;
 
+use self::platforms::port_in;
 use crate::broker::quipu;
 
 /// A data directory for one test. Dropping it deletes the directory.
@@ -181,6 +182,16 @@ fn data_directory_is_used_by_one_process() {
     let printed = refused(place.serve(&[]).output().unwrap());
     let pid = broker.id();
     assert!(printed.contains(&format!("in use by process {pid}")), "{printed}");
+}
+
+#[test]
+fn second_start_with_the_same_http_port_names_the_first_process() {
+    let place = Place::new();
+    let broker = Process::ready(place.serve(&["--http-listen", "127.0.0.1:0"]));
+    let taken = format!("127.0.0.1:{}", port_in(&broker.banner_value("http")));
+
+    let printed = refused(place.serve(&["--http-listen", &taken]).output().unwrap());
+    assert!(printed.contains(&format!("in use by process {}", broker.id())), "{printed}");
 }
 
 #[test]

@@ -22,7 +22,7 @@ fn has_ipv6() -> bool {
     TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok()
 }
 
-fn port_in(address: &str) -> u16 {
+pub(super) fn port_in(address: &str) -> u16 {
     let after_host = address.rsplit_once(':').expect("an address has a port").1;
 
     after_host.split('/').next().unwrap().parse().unwrap()
