@@ -251,8 +251,8 @@ pub(crate) fn copy_finished(
 
     partition.copy = None;
     step.info(partition.line(format!(
-        "{partition}: the log was copied anew, and the old one is deleted. Any .damaged or \
-         .diverged files of it are now in a directory whose name ends with .aside"
+        "{partition}: the log was copied anew, and the old one is deleted. Any .damaged, \
+         .diverged or .stray files of it are now in a directory whose name ends with .aside"
     )));
     if let Role::Follows(following) = &partition.role {
         replicas.replication.followed_changed(following.leader(), log);
