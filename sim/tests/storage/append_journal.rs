@@ -313,6 +313,29 @@ fn replay_does_not_hide_that_a_segment_was_truncated() {
 }
 
 #[test]
+fn interrupted_replay_does_not_hide_that_a_segment_was_truncated() {
+    let truncated = SimDisk::new(0);
+    let mut store = journaled(&truncated);
+    run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
+    drop(store);
+
+    let file = truncated.open(FIRST).unwrap();
+    truncated.set_len(&file, 50).unwrap();
+    truncated.sync(&[file], &[]).unwrap();
+
+    for operations in 0..40 {
+        let disk = truncated.fork();
+        disk.crash_after(operations);
+        drop(try_open(&disk, |_| {}));
+        disk.calm();
+        disk.restart();
+
+        assert_eq!(disk.contents(FIRST).unwrap().len(), 50, "after {operations} operations");
+        assert!(open(&disk).1.logs[0].damage.is_some(), "after {operations} operations");
+    }
+}
+
+#[test]
 fn journal_stays_if_a_full_disk_cannot_keep_its_appends() {
     let disk = SimDisk::new(12);
     let mut store = journaled(&disk);
@@ -321,11 +344,10 @@ fn journal_stays_if_a_full_disk_cannot_keep_its_appends() {
     drop(store);
     disk.restart();
 
-    // The segment loses its first record, and the disk has room only for the replay.
+    // The segment loses its first record, and the disk has no room for the later ones.
     let file = disk.open(FIRST).expect("it is there");
-    let replayed_bytes = disk.used();
     disk.set_len(&file, 0).expect("the disk works");
-    disk.set_room(Some(replayed_bytes));
+    disk.set_room(Some(disk.used()));
     drop(open(&disk));
 
     let record = batch(2, &[2], 100).to_bytes();

@@ -1,7 +1,7 @@
 //! Segments that have lost durable bytes before appends that the journal still has.
 //!
 //! Below the recovery point, replaying those appends gives the file its recorded length again, with
-//! a hole that no start would read. So they are moved to a file of their own, and the segment stays
+//! a hole that no start would read. So they go to a file of their own instead, and the segment stays
 //! as short as it was found: recovery then takes its log offline. Above the recovery point, such a
 //! hole shows that the journal has lost a frame.
 
@@ -10,12 +10,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use quipu_protocol::ids::{LogId, Offset};
-use quipu_protocol::record::Batch;
 
-use crate::disk::{Disk, DiskResult};
-use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::RecoveryPoint;
-use crate::files::truncated_tails::{self, FileRange};
 
 /// A log, and the base offset of one of its segments.
 pub(crate) type Segment = (LogId, Offset);
@@ -35,25 +31,18 @@ struct ReplayedSegment {
     length: u64,
     /// The bytes that were durable according to the journal.
     durable: u64,
-    /// The bytes of each append beyond that length, with its first offset.
-    appends: Vec<(Range<u64>, Offset)>,
-}
-
-struct Hole {
-    from: u64,
-    to: u64,
-    /// The offset of the first batch after it.
-    next: Offset,
+    /// The bytes of each append beyond that length.
+    appends: Vec<Range<u64>>,
 }
 
 impl ReplayedSegment {
-    fn first_hole(&mut self) -> Option<Hole> {
-        self.appends.sort_by_key(|(bytes, _)| bytes.start);
+    fn first_hole(&mut self) -> Option<u64> {
+        self.appends.sort_by_key(|bytes| bytes.start);
         let mut filled = self.length;
 
-        for (bytes, next) in &self.appends {
+        for bytes in &self.appends {
             if bytes.start > filled {
-                return Some(Hole { from: filled, to: bytes.start, next: *next });
+                return Some(filled);
             }
             filled = filled.max(bytes.end);
         }
@@ -80,8 +69,7 @@ impl Holes {
         for (position, batches) in appends {
             let end = position + batches.len() as u64;
             if end > replayed.length {
-                let base = Batch::peek(batches).map_or(segment.1, |(header, _)| header.base_offset);
-                replayed.appends.push((*position..end, base));
+                replayed.appends.push(*position..end);
             }
         }
     }
@@ -97,7 +85,7 @@ impl Holes {
 
     /// Returns the bytes of a segment that were durable, according to the recovery point or the journal.
     pub(crate) fn durable_bytes(&self, segment: Segment) -> u64 {
-        let recorded = self.recorded.get(&segment).copied().unwrap_or(0);
+        let recorded = self.recorded_bytes(segment);
 
         self.replayed.get(&segment).map_or(recorded, |replayed| recorded.max(replayed.durable))
     }
@@ -106,41 +94,24 @@ impl Holes {
     pub(crate) fn lacks_durable_append(&mut self) -> bool {
         self.replayed.iter_mut().any(|(segment, replayed)| {
             let lacking = self.recorded.get(segment).copied().unwrap_or(0)..replayed.durable;
-            replayed.first_hole().is_some_and(|hole| lacking.contains(&hole.from))
+            replayed.first_hole().is_some_and(|hole| lacking.contains(&hole))
         })
     }
 
-    /// Truncates each segment at a hole below the recovery point, and keeps what follows. `dirs` are the
-    /// directories of the logs. Returns false if the disk had no room for some of that.
-    pub(crate) fn truncate<D: Disk>(
-        self,
-        disk: &D,
-        dirs: &BTreeMap<LogId, String>,
-    ) -> DiskResult<bool> {
-        let mut are_all_kept = true;
+    /// Returns whether a segment was found shorter than the recovery point guarantees.
+    pub(crate) fn is_short(&self, segment: Segment) -> bool {
+        self.replayed.get(&segment).is_some_and(|it| it.length < self.recorded_bytes(segment))
+    }
 
-        for ((log, base), mut replayed) in self.replayed {
-            let recorded = self.recorded.get(&(log, base)).copied().unwrap_or(0);
-            let Some(hole) = replayed.first_hole().filter(|hole| hole.from < recorded) else {
-                continue;
-            };
+    /// Returns the first position below the recovery point that neither a segment nor the journal has,
+    /// if appends follow it.
+    pub(crate) fn below_recovery_point(&mut self, segment: Segment) -> Option<u64> {
+        let recorded = self.recorded_bytes(segment);
 
-            let path = names::file(&dirs[&log], base, FileKind::Log);
-            let file = disk.open(&path)?;
+        self.replayed.get_mut(&segment)?.first_hole().filter(|hole| *hole < recorded)
+    }
 
-            let tail = truncated_tails::keep(
-                disk,
-                &dirs[&log],
-                hole.next,
-                &[FileRange { path, from: hole.to, to: None }],
-                None,
-            )?;
-            are_all_kept &= tail.is_none_or(|tail| tail.file.is_some());
-
-            disk.set_len(&file, hole.from)?;
-            disk.sync(&[file], &[])?;
-        }
-
-        Ok(are_all_kept)
+    fn recorded_bytes(&self, segment: Segment) -> u64 {
+        self.recorded.get(&segment).copied().unwrap_or(0)
     }
 }

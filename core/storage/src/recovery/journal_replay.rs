@@ -76,6 +76,7 @@ pub(crate) fn replay<D: Disk>(
         segments,
         holes,
         of_last_frames: BTreeMap::new(),
+        of_short_segments: BTreeMap::new(),
         doubtful: BTreeMap::new(),
         moved: BTreeSet::new(),
     };
@@ -96,6 +97,8 @@ pub(crate) fn replay<D: Disk>(
 
     // The doubtful appends come last, so that they take no room from the segments.
     replay.write_last_frames()?;
+    replay.fill_short_segments()?;
+    replay.segments.sync()?;
     replayed.has_only_copy |= !replay.keep_doubtful()?;
 
     let damaged = surveys.iter().filter(|(number, it)| it.is_damaged(**number, surveys.values()));
@@ -105,7 +108,6 @@ pub(crate) fn replay<D: Disk>(
         // No frame shows which file has lost it, so all are kept.
         replayed.damaged = replayed.files.iter().map(|(_, name)| name.clone()).collect();
     }
-    replayed.has_only_copy |= !replay.holes.truncate(disk, dirs)?;
     replayed.moved = replay.moved;
     Ok(replayed)
 }
@@ -116,6 +118,8 @@ struct Replay<'a, D: Disk> {
     holes: Holes,
     /// The appends that are written once all others are, unless they follow a hole.
     of_last_frames: BTreeMap<Segment, Appends>,
+    /// The appends that wait until it is known whether the journal has all that their segment has lost.
+    of_short_segments: BTreeMap<Segment, Appends>,
     doubtful: BTreeMap<Segment, Appends>,
     /// See [`Replayed::moved`].
     moved: BTreeSet<LogId>,
@@ -131,7 +135,7 @@ impl<D: Disk> Replay<'_, D> {
             let Some(file) = self.open_for(segment, &mut appends)? else { continue };
             self.holes.note(segment, disk.len(&file)?, &appends);
             self.holes.note_durable(segment, &appends);
-            write_again(disk, &file, &appends)?;
+            self.write(segment, &file, appends)?;
         }
 
         // Copies, so that the memory of the whole file is released.
@@ -175,9 +179,34 @@ impl<D: Disk> Replay<'_, D> {
             }
 
             self.holes.note(segment, disk.len(&file)?, &appends);
-            write_again(disk, &file, &appends)?;
+            self.write(segment, &file, appends)?;
         }
-        self.segments.sync()
+        Ok(())
+    }
+
+    /// Writes appends, unless their segment is short: a crash after that write would hide its loss.
+    fn write(&mut self, segment: Segment, file: &D::File, appends: Appends) -> DiskResult<()> {
+        if !self.holes.is_short(segment) {
+            return write_again(self.segments.disk, file, &appends);
+        }
+
+        self.of_short_segments.entry(segment).or_default().extend(appends);
+        Ok(())
+    }
+
+    /// Writes the appends of each short segment up to its hole. The others become doubtful.
+    fn fill_short_segments(&mut self) -> DiskResult<()> {
+        for (segment, mut appends) in mem::take(&mut self.of_short_segments) {
+            let Some(file) = self.segments.open(segment)? else { continue };
+            appends.sort_by_key(|(position, _)| *position);
+
+            if let Some(hole) = self.holes.below_recovery_point(segment) {
+                let before = appends.partition_point(|(position, _)| *position < hole);
+                self.doubtful.entry(segment).or_default().extend(appends.split_off(before));
+            }
+            write_again(self.segments.disk, &file, &appends)?;
+        }
+        Ok(())
     }
 
     /// Sets the doubtful appends aside. Returns false if some have no segment, since damage may have
