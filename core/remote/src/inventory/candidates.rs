@@ -83,7 +83,8 @@ impl<'a> Candidates<'a> {
         Ok(())
     }
 
-    fn add(&mut self, log: LogId, uploaded: Uploaded) {
+    /// Adds an intact segment.
+    pub(crate) fn add(&mut self, log: LogId, uploaded: Uploaded) {
         let candidate = Candidate { name: uploaded.segment.name(), read: Some(uploaded) };
         self.of_logs.entry(log).or_default().push(candidate);
     }

@@ -92,6 +92,7 @@ fn copy(
     let catalog = writer.manifest.image.remote();
     let mut next = lack.offsets.start;
     let mut has_source = false;
+    let mut taken = Vec::new();
 
     // A missing segment is replaced from its start on, or what is left of it would look like a gap.
     while let Some(from) = candidates.next_offset(log, next, LeaderEpoch(i32::MIN))
@@ -99,7 +100,8 @@ fn copy(
         && (from == next || lack.segment.is_none())
     {
         if writer.is_exhausted() {
-            return Ok(true);
+            has_source = true;
+            break;
         }
         let Some(found) = candidates.take_at(log, from)? else { continue };
 
@@ -111,6 +113,10 @@ fn copy(
             has_source = true;
             next = end;
         }
+        taken.push(found);
     }
+
+    // A repacked object has the records of several missing segments.
+    taken.into_iter().for_each(|found| candidates.add(log, found));
     Ok(has_source)
 }
