@@ -62,6 +62,9 @@ pub struct ReadOnly {
     pub since: Offset,
     /// The take-over that is to end it.
     pub take_over: Option<TakeOver>,
+    /// The take-over that was under way when a copy became the controller. It may have reached the
+    /// store, so it continues if the cluster turns out to be the original.
+    pub suspended: Option<TakeOver>,
 }
 
 /// The cause of a [`ReadOnly`].
@@ -163,7 +166,7 @@ impl StoreState {
 
     /// Applies a change at this offset of the metadata log. A manifest that it announces has `number`.
     pub(super) fn apply(&mut self, at: Offset, number: Offset, change: &StoreChange) {
-        let read_only = |cause| ReadOnly { cause, since: at, take_over: None };
+        let read_only = |cause| ReadOnly { cause, since: at, take_over: None, suspended: None };
 
         self.changed_at = at;
         match change {
@@ -171,12 +174,17 @@ impl StoreState {
                 self.is_new = true;
                 self.announced = Some(NO_MANIFEST);
             }
-            StoreChange::Copied => self.read_only = Some(read_only(Cause::Copy)),
-            StoreChange::Ahead(_) => self.read_only = Some(read_only(Cause::Behind)),
-            StoreChange::Original(_) => {
-                self.read_only = None;
-                self.forks.pop();
+            StoreChange::Copied => {
+                let suspended = self.read_only.and_then(|it| it.take_over);
+                self.read_only = Some(ReadOnly { suspended, ..read_only(Cause::Copy) });
             }
+            StoreChange::Ahead(_) => self.read_only = Some(read_only(Cause::Behind)),
+            StoreChange::Original(_) => match self.read_only.take().and_then(|it| it.suspended) {
+                None => drop(self.forks.pop()),
+                take_over => {
+                    self.read_only = Some(ReadOnly { take_over, ..read_only(Cause::TakingOver) });
+                }
+            },
             StoreChange::TakeOver(request) => {
                 let read_only = self.read_only.get_or_insert(read_only(Cause::TakingOver));
                 read_only.take_over = Some(*request);
