@@ -87,8 +87,13 @@ impl Volumes {
         let (first, mut further) = log_dirs::listed(disk, mounted, new_id);
 
         // An empty directory is rightly taken for a new one until the broker has recorded it.
-        let is_known = disk.contents("log-dirs").is_some() && !self.ids.is_empty();
-        if let Some(volume) = self.unmounted.take().filter(|_| is_known) {
+        let recorded = disk.contents("log-dirs").unwrap_or_default();
+        let is_known = |volume: &u32| {
+            let path = further[*volume as usize - 1].path.as_bytes();
+
+            !self.ids.is_empty() && recorded.windows(path.len()).any(|bytes| bytes == path)
+        };
+        if let Some(volume) = self.unmounted.take().filter(is_known) {
             further[volume as usize - 1].disk = Ok(SimDisk::new(0));
         }
 
