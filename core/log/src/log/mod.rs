@@ -5,6 +5,7 @@
 //! appends, `flushed` when the disk has synced, `high` when every in-sync replica has flushed.
 
 pub mod cleanable_range;
+mod committed_bytes;
 pub mod epochs;
 mod last_stable_offset;
 #[cfg(test)]
@@ -38,6 +39,7 @@ use quipu_protocol::record::Batch;
 use quipu_protocol::time::Timestamp;
 use quipu_storage::ops::RecoveredLog;
 
+use crate::log::committed_bytes::CommittedBytes;
 use crate::log::epochs::Epochs;
 use crate::log::roll_and_retention::{RollParams, Segments};
 use crate::log::tail::{Tail, TailSpace};
@@ -53,6 +55,7 @@ pub struct Log {
     end: Offset,
     epochs: Epochs,
     segments: Segments,
+    committed_bytes: CommittedBytes,
     producers: ProducerTable,
     transactions: Transactions,
     tail: Tail,
@@ -110,6 +113,7 @@ impl Log {
             end: Offset(0),
             epochs: Epochs::default(),
             segments: Segments::empty(),
+            committed_bytes: CommittedBytes::default(),
             producers: ProducerTable::default(),
             transactions: Transactions::default(),
             tail: Tail::new(Offset(0)),
@@ -145,6 +149,7 @@ impl Log {
             end: found.end,
             epochs: Epochs::new(found.epochs.clone()),
             segments: Segments::recovered(&found.segments, &found.written),
+            committed_bytes: CommittedBytes::default(),
             producers: found.producers.clone(),
             transactions: Transactions::recovered(&found.producers),
             tail: Tail::new(found.end),
@@ -257,7 +262,10 @@ impl Log {
     pub fn raise_high(&mut self, to: Offset) -> bool {
         assert!(to <= self.end, "{:?}: high watermark {to} beyond the end {}", self.id, self.end);
         let moved = to > self.high;
-        self.high = self.high.max(to);
+        if moved {
+            self.high = to;
+            self.note_committed_bytes();
+        }
         self.transactions.committed(self.high);
         self.assert_marks();
         moved
@@ -278,6 +286,7 @@ impl Log {
         self.limit_compacted(to);
         self.epochs.truncate(to);
         self.segments.truncate(to);
+        self.committed_bytes = CommittedBytes::default();
         self.producers.truncate(to);
         self.transactions.truncate(to, &self.producers, self.high);
         self.tail.truncate(to, space);

@@ -325,6 +325,10 @@ impl Segments {
         bytes
     }
 
+    pub(super) fn active_span(&self) -> &SegmentSpan {
+        &self.active().span
+    }
+
     fn active(&self) -> &Segment {
         self.segments.last().expect("a log has a segment")
     }

@@ -19,6 +19,7 @@ pub(crate) fn total_start(
     keep: Retention,
     now: Timestamp,
 ) -> Offset {
+    let keep = local.counting_committed(keep);
     let mut start = remote.start;
     let mut size =
         remote.segments.bytes_below(local.start()) + local.segments().bytes_from(local.start());

@@ -59,8 +59,9 @@ impl Replicas {
             return;
         }
 
-        let keep = metadata.retention(log.topic, step.is_clock_trusted);
         let partition = &self.partitions[&log];
+        let keep = metadata.retention(log.topic, step.is_clock_trusted);
+        let keep = partition.log.counting_committed(keep);
         let expired = partition.log.segments().expired(keep, step.now.wall, partition.log.end());
         let Some(to) = expired
             .map(|to| to.min(partition.log.high_watermark()))
