@@ -41,7 +41,7 @@ use quipu_storage::ops::RecoveredLog;
 
 use crate::log::committed_bytes::CommittedBytes;
 use crate::log::epochs::Epochs;
-use crate::log::roll_and_retention::{RollParams, Segments};
+use crate::log::roll_and_retention::{Retention, RollParams, Segments};
 use crate::log::tail::{Tail, TailSpace};
 use crate::log::transactions::Transactions;
 
@@ -262,13 +262,19 @@ impl Log {
     pub fn raise_high(&mut self, to: Offset) -> bool {
         assert!(to <= self.end, "{:?}: high watermark {to} beyond the end {}", self.id, self.end);
         let moved = to > self.high;
-        if moved {
-            self.high = to;
-            self.note_committed_bytes();
-        }
+        self.high = self.high.max(to);
+        self.committed_bytes.note(&self.segments, self.high, self.end);
         self.transactions.committed(self.high);
         self.assert_marks();
         moved
+    }
+
+    /// Returns limits under which only committed bytes make older segments expire.
+    pub fn counting_committed(&self, keep: Retention) -> Retention {
+        let uncommitted =
+            self.committed_bytes.most_uncommitted(&self.segments, self.high, self.end);
+
+        Retention { bytes: keep.bytes.map(|limit| limit.saturating_add(uncommitted)), ..keep }
     }
 
     /// Truncates the log to `to`, for example after the disk has refused an append. `to` must not

@@ -94,3 +94,33 @@ fn what_left_the_tail_before_it_was_flushed_is_there_for_a_replica_once_it_is() 
     assert_eq!((has(&log), log.has_for_replica(Offset(0))), (true, true));
     assert!(!log.has_for_replica(Offset(1)), "it ends there");
 }
+
+#[test]
+fn retention_limit_grows_by_the_uncommitted_batches() {
+    let mut log = Log::empty(LOG);
+    let mut space = TailSpace::new(1 << 20);
+    let shape = RollParams { bytes: 1 << 20, age_ms: i64::MAX };
+    let context = AppendContext { epoch: LeaderEpoch(0), shape, at: Timestamp(1) };
+
+    let mut append = |log: &mut Log| {
+        let mut builder = BatchBuilder::new();
+        builder.push(Timestamp(1), None, Some(b"v"));
+        log.append(&mut builder.build(), &context, &mut space);
+    };
+    let limit = |log: &Log| log.counting_committed(Retention { age_ms: None, bytes: Some(5) });
+
+    append(&mut log);
+    let batch = log.segments().bytes();
+    assert_eq!(limit(&log).bytes, Some(5 + batch));
+
+    log.raise_high(Offset(1));
+    assert_eq!(limit(&log).bytes, Some(5));
+
+    // Under a steady load, the high watermark never reaches the end.
+    append(&mut log);
+    for high in 2..20 {
+        append(&mut log);
+        log.raise_high(Offset(high));
+        assert!((Some(5 + batch)..=Some(5 + 2 * batch)).contains(&limit(&log).bytes));
+    }
+}
