@@ -110,6 +110,12 @@ enum Failure {
         .0.display()
     )]
     NotEmpty(PathBuf),
+    #[error(
+        "{} is in use by {process}. If that is another restore, wait for it to finish; otherwise \
+         name a new directory with --data-dir",
+        path.display()
+    )]
+    InUse { path: PathBuf, process: String },
     #[error("cannot read {}: {cause}", path.display())]
     Unreadable { path: PathBuf, cause: io::Error },
     #[error(transparent)]

@@ -110,7 +110,12 @@ impl Discovery {
         let (read, mut write) = connect::open(&self.security, host, port, TIMEOUT).await?;
         let exchange = async {
             write_all(&mut write, hello.to_bytes().into()).await?;
-            let answer = Stream::new(read).read_handshake().await?;
+            let answer = match Stream::new(read).read_handshake().await {
+                Err(HandshakeReadError::Silent(error)) if self.security.connector.is_some() => {
+                    return Err(DiscoveryError::UnansweredAfterTls(error));
+                }
+                answer => answer?,
+            };
 
             let reception = Reception::read(&answer);
             Ok(reception

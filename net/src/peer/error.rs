@@ -146,6 +146,12 @@ pub enum DiscoveryError {
     /// The answer cannot be read.
     #[error(transparent)]
     Read(#[from] HandshakeReadError),
+    /// The node has closed a connection with TLS instead of answering.
+    #[error(
+        "{0} without an answer; its log says whether it has refused this node's certificate. That \
+         certificate must be signed by an authority in its truststore"
+    )]
+    UnansweredAfterTls(StreamError),
     /// The node has refused for this reason, without naming its id.
     #[error("{0}")]
     Refused(String),

@@ -1,6 +1,7 @@
 //! Creates, lists, describes, alters and deletes topics.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quipu_client::{Target, TopicPartition};
 use quipu_protocol::ids::TopicId;
@@ -141,6 +142,32 @@ pub async fn list(cluster: &Connection) -> Result<Vec<MetadataResponseTopic>, Ad
 pub async fn find(cluster: &Connection, name: &str) -> Result<MetadataResponseTopic, AdminError> {
     let metadata = cluster.metadata(Some(&[name.to_owned()])).await?;
     topic_of(&metadata, name).cloned()
+}
+
+/// Returns whether a topic does not exist. A broker learns of a new topic a moment after the
+/// controller, so that one is asked too, briefly.
+pub async fn is_missing(cluster: &Connection, name: &str) -> bool {
+    const PATIENCE: Duration = Duration::from_secs(2);
+
+    if !matches!(find(cluster, name).await, Err(AdminError::TopicNotFound { .. })) {
+        return false;
+    }
+
+    let topic = CreatableTopic {
+        name: name.to_owned(),
+        num_partitions: -1,
+        replication_factor: -1,
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: cluster.timeout_ms(),
+        validate_only: true,
+    };
+
+    let answer = tokio::time::timeout(PATIENCE, cluster.send(Target::Controller, request)).await;
+    let Ok(Ok(CreateTopicsResponse { topics, .. })) = answer else { return true };
+    topics.iter().all(|it| it.error_code != ErrorCode::TOPIC_ALREADY_EXISTS)
 }
 
 /// Returns why the list of all topics lacks a topic: it does not exist, or the user may not see it.

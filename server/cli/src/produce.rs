@@ -13,7 +13,6 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
-use quipu_admin::error::AdminError;
 use quipu_admin::text::counted;
 use quipu_admin::topics;
 use quipu_client::{Acks, ClientSettings, NewRecord, Partitioner, ProducerSettings};
@@ -157,7 +156,7 @@ impl ProduceArgs {
         let usual = self.remote.settings_for_responsive().await;
         let cluster = self.remote.open_with(ClientSettings { auto_create_topics: true, ..usual });
         self.remote.greet(&cluster).await?;
-        let found = topics::find(&cluster, &self.topic).await;
+        let is_new = topics::is_missing(&cluster, &self.topic).await;
 
         let is_typed = self.file.is_none() && io::stdin().is_terminal();
         let progress = ProgressLine::new("wrote").filter(|_| !is_typed);
@@ -172,7 +171,7 @@ impl ProduceArgs {
         if self.acks == Acks::None {
             report.wait_for_brokers(&cluster, &self.topic).await?;
         }
-        if report.written > 0 && matches!(found, Err(AdminError::TopicNotFound { .. })) {
+        if report.written > 0 && is_new {
             eprintln!("note: topic {} did not exist, and was created", printable(&self.topic));
         }
         self.print(report)

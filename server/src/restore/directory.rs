@@ -18,6 +18,7 @@ use quipu_disk::real_disk::RealDisk;
 use quipu_disk::start::open_restore_target;
 
 use super::Failure;
+use crate::data_dir::error::DataDirError;
 use crate::data_dir::{DataDir, unfinished_restore};
 use crate::file_modes;
 
@@ -51,7 +52,10 @@ impl HeldDirectory {
         }
 
         file_modes::close_new_files();
-        let held = DataDir::hold(path)?;
+        let held = DataDir::hold(path).map_err(|error| match error {
+            DataDirError::InUse { path, process } => Failure::InUse { path, process },
+            error => error.into(),
+        })?;
         let journal = Journal::read(&unfinished_restore::begin(held.path())?);
         Ok((HeldDirectory(held), journal))
     }

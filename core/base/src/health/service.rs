@@ -20,6 +20,8 @@ pub struct Service {
     pub unwritable: usize,
     /// Whether the quorum has no leader, and so hands out no producer ids.
     pub is_frozen: bool,
+    /// Whether a broker has trouble with the bucket.
+    pub has_bucket_trouble: bool,
 }
 
 impl Service {
@@ -54,8 +56,9 @@ impl Service {
             .flat_map(|it| it.partitions.iter().map(|partition| (it.nodes[0], partition)))
             .collect();
         let is_frozen = findings.iter().any(|it| it.bad && it.code == Code::QuorumUnknown);
+        let has_bucket_trouble = findings.iter().any(|it| it.code == Code::RemoteStorage);
 
-        let mut service = Service { is_frozen, ..Service::default() };
+        let mut service = Service { is_frozen, has_bucket_trouble, ..Service::default() };
         for (topic, state) in partitions(metadata) {
             let name = (topic.to_owned(), state.partition_index);
             let leader = state.leader_id;
@@ -78,6 +81,15 @@ impl Service {
 
     /// Returns a sentence for operators.
     pub fn describe(self) -> String {
+        let partitions = self.describe_partitions();
+
+        match self.has_bucket_trouble {
+            true => format!("{partitions}; records that only the bucket has may be unreadable"),
+            false => partitions,
+        }
+    }
+
+    fn describe_partitions(self) -> String {
         let all = counted(self.partitions, "partition");
 
         match (self.unreadable, self.unwritable) {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::health::problem::Problem;
 use quipu_base::health::status::BrokerStatus;
 use quipu_client::{CallError, Failure};
 use quipu_protocol::wire::ErrorCode;
@@ -444,6 +445,18 @@ fn dead_broker_is_one_problem_and_clients_go_on() {
 
     assert!(health.verdict.starts_with("unhealthy: 1 problem;"), "{}", health.verdict);
     assert_eq!(health.service.map(|it| (it.unreadable, it.unwritable)), Some((0, 0)));
+}
+
+#[test]
+fn failing_bucket_is_named_beside_the_readable_partitions() {
+    let mut view = well();
+    let report = view.reports.entry(1).or_default();
+    let problems = vec![Problem::RemoteStorage { report: "the bucket is down".into() }];
+    report.status = Some(BrokerStatus { problems, ..BrokerStatus::default() });
+
+    let service = found(&view, partition(1, &[1, 2, 3], &[1, 2, 3]), 2).service;
+    let sentence = service.expect("it has partitions").describe();
+    assert!(sentence.ends_with("only the bucket has may be unreadable"), "{sentence}");
 }
 
 #[test]

@@ -74,7 +74,7 @@ pub(super) fn scrub(facts: &Facts) -> Vec<Finding> {
     let is_new = |broker: &Broker| interval_ms(broker) > 0 && age_ms(broker).is_none();
     let never = facts.brokers_where(is_new).map(|ids| {
         let text = format!(
-            "no scrub has ended yet on {}. The first begins a minute after the first start; if it takes days, raise its rate",
+            "no scrub has ended yet on {}. The first begins a minute after a start; if it takes days, raise its rate",
             named(&ids)
         );
         Finding::warning(text, faster())
