@@ -4,7 +4,7 @@
 //! An upload has only committed records, so it counts unless the manifest records a deletion, or a
 //! later leader has uploaded its offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_base::config::{BrokerConfig, TopicConfig};
 use quipu_metadata::cluster::image::MetadataImage;
@@ -38,7 +38,10 @@ pub(super) struct Adoption<'a> {
     now: Timestamp,
     config: BrokerConfig,
     listing: Listing,
+    /// The generation whose objects are being added.
     generation: u32,
+    /// In a later generation than the manifest's, the logs that it continues.
+    continued: Option<BTreeSet<LogId>>,
     image: MetadataImage,
     /// The names that were made up for topics which no manifest knows.
     unnamed_topics: Vec<String>,
@@ -78,6 +81,7 @@ impl<'a> Adoption<'a> {
                 usize::MAX,
             )?,
             generation: manifest.id.generation,
+            continued: None,
             image: manifest.image.clone(),
             unnamed_topics: Vec::new(),
             unreadable: Vec::new(),
@@ -99,7 +103,9 @@ impl<'a> Adoption<'a> {
             adoption.add_listed(last.position(), None, false)?;
         }
         if let Some(successor) = &choice.successor {
-            adoption.add_named(successor);
+            adoption.continued = Some(adoption.add_named(successor));
+            adoption.generation = successor.id.generation;
+            adoption.add_listed(successor.position(), None, false)?;
         }
 
         let Adoption { image, unnamed_topics, unreadable, listing, .. } = adoption;
@@ -158,6 +164,7 @@ impl<'a> Adoption<'a> {
         let catalog = self.image.remote();
         let is_wanted = |log: LogId, name: SegmentName| {
             is_in_time(name.id.generation, name.id.seen)
+                && self.continued.as_ref().is_none_or(|logs| logs.contains(&log))
                 && self.deletion.is_none_or(|it| it.may_precede(log.topic, name.id.seen))
                 && Some(name.id.seen) > catalog.given_up(log.topic)
                 && name.id.epoch >= self.image.complete_since(log)
@@ -189,9 +196,11 @@ impl<'a> Adoption<'a> {
         Ok(())
     }
 
-    /// Adds the segments of a later manifest, as far as they continue the logs.
-    fn add_named(&mut self, later: &ReadManifest) {
+    /// Adds the segments of a later manifest, as far as they continue the logs. Returns those
+    /// logs.
+    fn add_named(&mut self, later: &ReadManifest) -> BTreeSet<LogId> {
         let catalog = later.image.remote();
+        let mut continued = BTreeSet::new();
 
         for (log, remote) in catalog.logs() {
             let known = self.image.remote().log(*log).map(|known| known.end);
@@ -209,7 +218,9 @@ impl<'a> Adoption<'a> {
                     change(&mut self.image, *log, RemoteChange::adding(found));
                 }
             }
+            continued.insert(*log);
         }
+        continued
     }
 
     fn extend(
