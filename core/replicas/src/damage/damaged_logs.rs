@@ -90,6 +90,8 @@ impl Replicas {
         let Some(partition) = self.partitions.get_mut(&log) else { return };
         let is_shared = match &partition.role {
             Role::Leads(leading) => leading.is_shared(),
+            // The read has met the old log, which is being replaced already.
+            Role::Follows(_) if partition.copy.is_some() => return,
             Role::Follows(_) => true,
             Role::Idle => return,
         };
