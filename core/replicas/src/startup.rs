@@ -223,7 +223,11 @@ fn open_found(
     epoch: LeaderEpoch,
 ) {
     let id = found.log;
-    if let Some(damage) = found.damage.clone().or_else(|| from_the_future(found, epoch)) {
+
+    // A leader that lacks a batch of a producer would store its retry a second time.
+    let is_shared = metadata.image().partition(id).is_some_and(|state| state.replicas.len() > 1);
+    let damage = found.damage.clone().or_else(|| found.unreadable.clone().filter(|_| is_shared));
+    if let Some(damage) = damage.or_else(|| from_the_future(found, epoch)) {
         replica.condition.go_offline(damage, NO_ROLE);
     }
 
@@ -240,7 +244,7 @@ fn open_found(
     replica.is_unrecorded = found.is_unrecorded;
     roles::open(metadata, replicas, step, replica);
 
-    let met_before = replicas.found.unreadable.remove(&id);
+    let met_before = replicas.found.unreadable.remove(&id).or_else(|| found.unreadable.clone());
     replicas.report_damage_at_start(metadata, step, id, met_before);
 }
 

@@ -58,6 +58,14 @@ impl Replicas {
             kept_records::kept_listed(self, step.now.mono, dir, kept);
         }
 
+        for (log, segment) in &stored.truncated {
+            if self.lanes.placements.dir_of(*log) == dir
+                && let Some(partition) = self.partitions.get_mut(log)
+            {
+                partition.log.segment_truncated(*segment);
+            }
+        }
+
         while let Some(append) = self.lanes.get(lane).next_append(stored.done) {
             let has_failed = stored.failed.iter().any(|f| f.log == append.log);
             if !has_failed && !self.lanes.placements.holds_back(append) {

@@ -283,6 +283,8 @@ pub struct Stored {
     pub more: bool,
     /// The segments that `Replace` has put in their places.
     pub replaced: Vec<(LogId, CleanedSegment)>,
+    /// The last segments of the logs that `Truncate` has shortened.
+    pub truncated: Vec<(LogId, TruncatedSegment)>,
     /// All records that are set aside in the directory, if they may have changed.
     pub set_aside: Option<Vec<KeptRecords>>,
     /// Free bytes on the volume after the round.
@@ -439,6 +441,9 @@ pub struct RecoveredLog {
     /// A description of damage below the recovery point, with the file and the offset. The log is
     /// then offline.
     pub damage: Option<String>,
+    /// A description of the first damaged batch that was left out of `producers`. The other records
+    /// can be read.
+    pub unreadable: Option<String>,
     /// The bytes that this start or an earlier one has truncated at `end`.
     pub truncated: Option<TruncatedTail>,
     /// Whether `--salvage` has truncated the log at `end`, in this start or an earlier one.
@@ -478,6 +483,17 @@ pub struct CleanedSegment {
     pub end: Offset,
     /// Whether it has the marker of an aborted transaction.
     pub has_aborted: bool,
+}
+
+/// The last segment of a log, directly after a truncation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TruncatedSegment {
+    /// Its base offset.
+    pub base: Offset,
+    /// The offset at which the log was truncated.
+    pub end: Offset,
+    /// Its size.
+    pub bytes: u64,
 }
 
 /// The start offset of a leader epoch.

@@ -121,6 +121,32 @@ fn damaged_or_missing_index_of_aborted_transactions_is_rebuilt() {
 }
 
 #[test]
+fn damaged_producer_id_opens_no_transaction() {
+    const LAST_BYTE_OF_PRODUCER_ID: u64 = 50;
+
+    let disk = SimDisk::new(1);
+    let (mut store, _) = open(&disk);
+    let transactional = |at| {
+        let mut builder = BatchBuilder::new().producer(ProducerId(20), 0, at).transactional();
+        builder.push(Timestamp(1), None, Some(b"v"));
+        let mut batch = builder.build();
+        batch.stamp(Offset(at.into()), LeaderEpoch(0));
+        batch
+    };
+
+    let append =
+        StoreOp::Append { log: LOG, batches: [0, 1].map(transactional).into(), roll: false };
+    run(&mut store, vec![create(LOG), append, StoreOp::Checkpoint { clean: false }]);
+    drop(store);
+    disk.flip(FIRST, LAST_BYTE_OF_PRODUCER_ID, 0);
+
+    let found = open(&disk).1.logs.remove(0);
+    assert_eq!((found.end, found.damage), (Offset(2), None));
+    assert_eq!(found.producers, replay(&[transactional(1)]));
+    assert!(found.unreadable.is_some_and(|why| why.contains("(offset 0)")));
+}
+
+#[test]
 fn truncation_takes_aborted_transactions_back() {
     for seed in 0..20 {
         let disk = SimDisk::new(seed);

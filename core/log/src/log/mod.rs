@@ -37,7 +37,7 @@ use quipu_protocol::ids::{LeaderEpoch, LogId, LogRange, Offset};
 use quipu_protocol::producer_state::ProducerTable;
 use quipu_protocol::record::Batch;
 use quipu_protocol::time::Timestamp;
-use quipu_storage::ops::RecoveredLog;
+use quipu_storage::ops::{RecoveredLog, TruncatedSegment};
 
 use crate::log::committed_bytes::CommittedBytes;
 use crate::log::epochs::Epochs;
@@ -273,8 +273,9 @@ impl Log {
     pub fn counting_committed(&self, keep: Retention) -> Retention {
         let uncommitted =
             self.committed_bytes.most_uncommitted(&self.segments, self.high, self.end);
+        let uncounted = uncommitted + self.segments.most_excess();
 
-        Retention { bytes: keep.bytes.map(|limit| limit.saturating_add(uncommitted)), ..keep }
+        Retention { bytes: keep.bytes.map(|limit| limit.saturating_add(uncounted)), ..keep }
     }
 
     /// Truncates the log to `to`, for example after the disk has refused an append. `to` must not
@@ -287,17 +288,27 @@ impl Log {
             self.high
         );
 
+        self.segments.truncate(to);
+        if to < self.flushed {
+            self.segments.await_size(to);
+        }
+
         self.end = to;
         self.flushed = self.flushed.min(to);
         self.limit_compacted(to);
         self.epochs.truncate(to);
-        self.segments.truncate(to);
         self.committed_bytes = CommittedBytes::default();
         self.producers.truncate(to);
         self.transactions.truncate(to, &self.producers, self.high);
         self.tail.truncate(to, space);
         self.truncations += 1;
         self.assert_marks();
+    }
+
+    /// Notes the size that a truncation has left a segment on the disk.
+    pub fn segment_truncated(&mut self, found: TruncatedSegment) {
+        self.segments.correct_size(found);
+        self.committed_bytes = CommittedBytes::default();
     }
 
     /// Removes everything and restarts the log, empty, at `at` (Kafka: `truncateFullyAndStartAt`).

@@ -124,3 +124,42 @@ fn retention_limit_grows_by_the_uncommitted_batches() {
         assert!((Some(5 + batch)..=Some(5 + 2 * batch)).contains(&limit(&log).bytes));
     }
 }
+
+#[test]
+fn truncated_bytes_make_no_segment_expire() {
+    let mut log = Log::empty(LOG);
+    let mut space = TailSpace::new(1 << 20);
+    let mut builder = BatchBuilder::new();
+    builder.push(Timestamp(1), None, Some(b"v"));
+    let batch = builder.build();
+
+    let size = batch.size() as u64;
+    let shape = RollParams { bytes: 4 * size, age_ms: i64::MAX };
+    let context = AppendContext { epoch: LeaderEpoch(0), shape, at: Timestamp(1) };
+    let expired = |log: &Log| {
+        let keep = log.counting_committed(Retention { age_ms: None, bytes: Some(3 * size) });
+        log.segments().expired(keep, Timestamp(1), log.end())
+    };
+
+    for _ in 0..7 {
+        log.append(&mut batch.clone(), &context, &mut space);
+    }
+    log.flushed_to(Offset(7));
+    log.raise_high(Offset(5));
+    log.truncate(Offset(5), &mut space);
+    assert_eq!(expired(&log), None, "before the disk has answered");
+
+    log.append(&mut batch.clone(), &context, &mut space);
+    log.segment_truncated(TruncatedSegment { base: Offset(4), end: Offset(5), bytes: size });
+    assert_eq!(log.segments().bytes(), 6 * size);
+
+    // The disk refuses the last append.
+    log.truncate(Offset(5), &mut space);
+    assert_eq!((log.segments().bytes(), expired(&log)), (5 * size, None));
+
+    for _ in 5..7 {
+        log.append(&mut batch.clone(), &context, &mut space);
+    }
+    log.raise_high(Offset(7));
+    assert_eq!(expired(&log), Some(Offset(4)));
+}

@@ -94,6 +94,7 @@ fn checkpoints_continue_while_there_is_space_to_free() {
             more,
             set_aside: None,
             lacks_placements: false,
+            truncated: Vec::new(),
             replaced: Vec::new(),
             free_bytes: 1 << 40,
             total_bytes: 1 << 40,

@@ -101,6 +101,7 @@ fn new_segment_is_in_its_place_before_the_next_step() {
         more: false,
         set_aside: None,
         lacks_placements: false,
+        truncated: Vec::new(),
         replaced,
         free_bytes,
         total_bytes,

@@ -79,6 +79,7 @@ fn deletion_waits_until_it_can_be_stored() {
             more: false,
             set_aside: None,
             lacks_placements: false,
+            truncated: Vec::new(),
             replaced: Vec::new(),
             free_bytes,
             total_bytes,

@@ -43,6 +43,7 @@ pub(super) fn recovered(log: LogId, batches: &[Batch]) -> RecoveredLog {
         snapshot: None,
         compacted_to: Offset(0),
         damage: None,
+        unreadable: None,
         truncated: None,
         is_salvaged: false,
         is_unrecorded: false,

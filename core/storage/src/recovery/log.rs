@@ -201,6 +201,7 @@ fn recover_files<D: Disk>(
     Ok(RecoveredLog {
         written: written(&store.shared.disk, dir, &log.segments)?,
         producers: producers.table,
+        unreadable: producers.unreadable,
         snapshot,
         compacted_to: compacted_to(point, log.end),
         is_salvaged,
@@ -336,6 +337,7 @@ fn recovered_log(log: LogId, start: Offset, scanned: ScannedLog) -> RecoveredLog
         producers: ProducerTable::default(),
         snapshot: None,
         damage: None,
+        unreadable: None,
         truncated: None,
         is_salvaged: false,
         is_unrecorded: false,

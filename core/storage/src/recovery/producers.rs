@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::producer_state::ProducerTable;
-use quipu_protocol::record::control::Marker;
+use quipu_protocol::record::Batch;
+use quipu_protocol::record::control::{Marker, is_marker};
 use quipu_protocol::time::Timestamp;
 
 use crate::disk::Disk;
@@ -16,9 +17,12 @@ use crate::locks::read;
 use crate::reader::batches::Reader;
 use crate::recovery::error::RecoveryError;
 use crate::recovery::log_files::{FoundLog, LogFiles};
-use crate::segment::batch_scanner::ScannedBatch;
+use crate::segment::batch_scanner::ScanError;
 use crate::segment::log_state::{gone_or_io, read_error};
 use crate::segment::shared_logs::SharedLogs;
+
+/// The number of bytes that the replay reads at once.
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// The producers of a recovered log.
 pub(crate) struct RecoveredProducers {
@@ -28,6 +32,16 @@ pub(crate) struct RecoveredProducers {
     pub(crate) kept: ProducersKept,
     /// The offsets of the snapshots that stay.
     pub(crate) files: Vec<Offset>,
+    /// A description of the first damaged batch that was left out.
+    pub(crate) unreadable: Option<String>,
+}
+
+/// What a replay has met.
+#[derive(Default)]
+struct Replayed {
+    /// The offset of the first batch that may have a producer.
+    first: Option<Offset>,
+    unreadable: Option<String>,
 }
 
 /// Returns the producers at the end of a log that is already in `shared`, and the snapshots to
@@ -68,9 +82,14 @@ pub(crate) fn recover_producers<D: Disk>(
     let from = replay_from(found, kept.as_ref().map(|k| k.0), first);
     let (at, mut table) =
         kept.map_or((None, ProducerTable::default()), |(at, table)| (Some(at), table));
-    let replay_from = replay(shared, found.log, from.max(first)..end, &mut table, now)?;
+    let replayed = replay(shared, found.log, from.max(first)..end, &mut table, now)?;
 
-    Ok(RecoveredProducers { table, kept: ProducersKept { at, replay_from }, files: good })
+    Ok(RecoveredProducers {
+        table,
+        kept: ProducersKept { at, replay_from: replayed.first },
+        files: good,
+        unreadable: replayed.unreadable,
+    })
 }
 
 /// Returns the offset from which batches must be replayed. The recovery point says which batches
@@ -85,18 +104,21 @@ fn replay_from(found: &FoundLog, kept: Option<Offset>, start: Offset) -> Offset 
     }
 }
 
-/// Replays the batches of a range. Returns the offset of the first batch that has a producer.
+/// Replays the batches of a range. A damaged one is left out: with a wrong producer id it would
+/// open a transaction that never ends, and with a wrong sequence it would make a new batch look
+/// like a duplicate.
 fn replay<D: Disk>(
     shared: &SharedLogs<D>,
     log: LogId,
     offsets: Range<Offset>,
     table: &mut ProducerTable,
     now: Timestamp,
-) -> Result<Option<Offset>, ReadError> {
+) -> Result<Replayed, ReadError> {
     let Range { start: mut next, end } = offsets;
-    let mut first = None;
+    let mut replayed = Replayed::default();
     let reader = Reader::new(shared.clone());
     let state = shared.log(log).expect("put there by the caller");
+    let start = read(&state).start;
 
     while next < end {
         let (view, bound) = {
@@ -112,21 +134,38 @@ fn replay<D: Disk>(
         } else {
             reader.scanner_at(&state, &view, next, 0)?
         };
-        while let Some(step) = scanner.next_header().map_err(|s| read_error(&view, next, s))? {
+        scanner.read_ahead(CHUNK_BYTES);
+
+        while let Some(step) = scanner.peek().map_err(|s| read_error(&view, next, s))? {
             let header = step.header;
             if header.base_offset < next {
+                scanner.pass(&step);
                 continue;
             }
 
-            next = header.next_offset();
-            if header.has_producer() {
-                first = first.or(Some(header.base_offset));
-                note(table, &step, now);
+            match scanner.take(&step) {
+                Ok(batch) if header.has_producer() => {
+                    replayed.first.get_or_insert(header.base_offset);
+                    note(table, &batch, now);
+                }
+                Ok(_) => {}
+                // Without its marker, a transaction would stay open.
+                Err(ScanError::Bad { position, defect }) if !is_marker(&header) => {
+                    replayed.first.get_or_insert(header.base_offset);
+                    if header.next_offset() > start {
+                        let why = || view.damage(position, header.base_offset, defect);
+                        replayed.unreadable.get_or_insert_with(why);
+                    }
+                }
+                Err(error) => return Err(read_error(&view, next, error)),
             }
+
+            scanner.pass(&step);
+            next = header.next_offset();
         }
 
         if next != bound {
-            // Only headers are read here, and this one has changed since it was written.
+            // The last header has changed since it was written.
             let path = view.path(FileKind::Log);
             let why = format!(
                 "{path} is damaged: its batches end at offset {next}, and the log goes on at \
@@ -136,14 +175,16 @@ fn replay<D: Disk>(
         }
     }
 
-    Ok(first)
+    Ok(replayed)
 }
 
-fn note(table: &mut ProducerTable, step: &ScannedBatch, now: Timestamp) {
-    let at = last_active(step.header.max_timestamp, now);
-    match step.batch.as_ref().and_then(Marker::read) {
-        Some(marker) => table.end_transaction(&marker, step.header.base_offset, at),
-        None => table.append(&step.header, at),
+fn note(table: &mut ProducerTable, batch: &Batch, now: Timestamp) {
+    let header = batch.header();
+    let at = last_active(header.max_timestamp, now);
+
+    match Marker::read(batch) {
+        Some(marker) => table.end_transaction(&marker, header.base_offset, at),
+        None => table.append(header, at),
     }
 }
 

@@ -146,14 +146,14 @@ impl<D: Disk> Store<D> {
 
         // A file that cannot be emptied now is tried again in later rounds.
         let more = round.emptied && self.deletions.left_to_empty() > 0;
-        let replaced = round.replaced;
         Stored {
             done,
             failed,
             kept,
             lacks_placements: round.lacks_placements,
             more,
-            replaced,
+            replaced: round.replaced,
+            truncated: round.truncated,
             set_aside: round.lists_kept.then(|| self.shared.list_kept().ok()).flatten(),
             free_bytes: self.space.0,
             total_bytes: self.space.1,

@@ -10,7 +10,7 @@ use quipu_protocol::record::Batch;
 use crate::disk::Disk;
 use crate::error::{LogDirFailure, StoreError};
 use crate::files::journal_frames::SegmentWrite;
-use crate::ops::{CleanedSegment, LogFailure};
+use crate::ops::{CleanedSegment, LogFailure, TruncatedSegment};
 use crate::segment::file_cache::SegmentKey;
 use crate::segment::log_state::SegmentView;
 use crate::writer::journal_file::UnsyncedFrame;
@@ -52,6 +52,8 @@ pub(crate) struct Round<D: Disk> {
     pub(crate) lists_kept: bool,
     /// The segments that compaction has written and that are in use now.
     pub(crate) replaced: Vec<(LogId, CleanedSegment)>,
+    /// The last segments of the logs that were truncated.
+    pub(crate) truncated: Vec<(LogId, TruncatedSegment)>,
 }
 
 /// The batches that will be appended to a log with the next write.
@@ -82,6 +84,7 @@ impl<D: Disk> Round<D> {
             emptied: false,
             lists_kept: false,
             replaced: Vec::new(),
+            truncated: Vec::new(),
         }
     }
 

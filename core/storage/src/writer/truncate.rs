@@ -16,7 +16,7 @@ use crate::files::checksummed_file;
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::{ProducersKept, Witness};
 use crate::locks::{read, write};
-use crate::ops::LogFailure;
+use crate::ops::{LogFailure, TruncatedSegment};
 use crate::segment::index::Indexes;
 use crate::segment::log_state::{LogState, SegmentView, read_error};
 use crate::segment::shared_logs::SharedLogs;
@@ -240,6 +240,9 @@ impl<D: Disk> Store<D> {
         let file = self.shared.file(&view)?;
         disk.set_len(&file, point.position)?;
 
+        let left =
+            TruncatedSegment { base: view.span.base, end: truncation.to, bytes: point.position };
+        self.round.truncated.push((log, left));
         self.round.others.push(file);
         self.round.dirs.insert(view.dir.to_string());
         Ok(())

@@ -150,6 +150,7 @@ mod tests {
             snapshot: None,
             compacted_to: Offset(0),
             damage: None,
+            unreadable: None,
             truncated: None,
             is_salvaged: false,
             is_unrecorded: false,
