@@ -1,7 +1,7 @@
 //! S23: records are removed from the start of a log only by DeleteRecords, or by retention when
 //! they are too old or too many.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Effect, Input, Request};
@@ -28,8 +28,6 @@ pub struct RetentionAndDeleteRecords {
     asked: Vec<BTreeMap<(String, i32), i64>>,
     /// Records removed in this step: the log, and its start offset before and after.
     removed: Vec<(LogId, i64, i64)>,
-    /// With several brokers: the logs that each broker has ever truncated.
-    cut: BTreeSet<(usize, LogId)>,
 }
 
 /// The retention configs of a topic.
@@ -66,11 +64,7 @@ impl Keep {
 impl RetentionAndDeleteRecords {
     /// Returns the claim for `servers` brokers.
     pub fn new(servers: usize) -> RetentionAndDeleteRecords {
-        RetentionAndDeleteRecords {
-            asked: vec![BTreeMap::new(); servers],
-            removed: Vec::new(),
-            cut: BTreeSet::new(),
-        }
+        RetentionAndDeleteRecords { asked: vec![BTreeMap::new(); servers], removed: Vec::new() }
     }
 }
 
@@ -91,12 +85,7 @@ impl Claim for RetentionAndDeleteRecords {
         }
     }
 
-    fn told(&mut self, scene: &Scene<'_>, before: &BrokerModel, effect: &Effect) -> Verdict {
-        if let Effect::Store { op: StoreOp::Truncate { log, .. }, .. } = effect
-            && self.asked.len() > 1
-        {
-            self.cut.insert((scene.server, *log));
-        }
+    fn told(&mut self, _: &Scene<'_>, before: &BrokerModel, effect: &Effect) -> Verdict {
         if let Effect::Store { op: StoreOp::Trim { log, start }, .. } = effect {
             self.removed.push((*log, before.logs.get(log).map_or(0, |g| g.start), start.0));
         }
@@ -116,20 +105,21 @@ impl Claim for RetentionAndDeleteRecords {
             let topic = scene.broker.image().topic_by_id(log.topic);
             let topic = topic.filter(|it| it.name != GROUP_OFFSETS && !may_be_tiered(it));
             let (Some(topic), Some(known)) = (topic, model.logs.get(&log)) else { continue };
-            if self.asked.len() > 1
-                && (!scene.broker.leads(log) || self.cut.contains(&(scene.server, log)))
-            {
-                // A follower's log starts where its leader's log does. Of a truncated segment, the
-                // rest is not measured yet.
+            if self.asked.len() > 1 && !scene.broker.leads(log) {
+                // A follower's log starts where its leader's log does.
                 continue;
             }
             let asked = self.asked[scene.server].get(&(topic.name.clone(), log.partition));
             if start <= asked.copied().unwrap_or(0) {
                 continue;
             }
+
+            // Uncommitted batches may be truncated, so nothing may make room for them.
+            let high = scene.broker.log(log).map_or(i64::MAX, |it| it.high_watermark().0);
             let first = known.batches.partition_point(|b| b.next <= from);
             let batches: Vec<Written> = known.batches[first..]
                 .iter()
+                .take_while(|batch| batch.base < high)
                 .map(|batch| at_most(batch, known.compacted))
                 .collect();
             removed(Keep::of(topic), scene.now.wall.0, &batches, start)
