@@ -471,16 +471,11 @@ impl World {
         let done = deed(&mut self.servers[server], &mut around);
 
         let at = self.queue.now();
-        for (partition, offset) in self.watch.removed.drain(..) {
+        let given_up = self.watch.catalog.iter_mut().flat_map(|it| it.given_up.drain(..));
+        let observed = self.watch.removed.drain(..).map(|it| (it, false));
+        for ((partition, offset), is_asked) in observed.chain(given_up.map(|it| (it, true))) {
             let fate = Fate::Unknown;
-            self.history.trims.push(Trim {
-                partition,
-                offset,
-                at,
-                done_at: at,
-                fate,
-                is_asked: false,
-            });
+            self.history.trims.push(Trim { partition, offset, at, done_at: at, fate, is_asked });
         }
         if std::mem::take(&mut self.watch.deposed_told) {
             self.history.deposed_told.push(at);

@@ -201,10 +201,15 @@ impl Decisions {
     fn check_copies(&self, now: Moment, started: &Move<'_>) -> Verdict {
         let may_stall_after = self.config.interval_ms as Moment * 900;
 
+        // A move that has stalled on one target stays so when it gets another one.
+        let is_recent = |log: &LogId| {
+            let mut targets = self.image.partition(*log).into_iter().flat_map(|it| &it.adding);
+            targets.all(|target| {
+                self.started_at.get(&(*log, *target)).is_some_and(|at| now < *at + may_stall_after)
+            })
+        };
+
         for target in started.targets() {
-            let is_recent = |log: &LogId| {
-                self.started_at.get(&(*log, target)).is_some_and(|at| now < *at + may_stall_after)
-            };
             let others = self.factors.keys().filter(|log| **log != started.log && is_recent(log));
 
             let is_copying = |state: &&PartitionState| {

@@ -96,6 +96,10 @@ impl Claim for LastStableOffset {
             else {
                 continue;
             };
+            // A move between disks holds back the operations that the model follows.
+            if scene.broker.is_paused(log.id()) {
+                continue;
+            }
             // The first offset of a transaction may have been deleted.
             if log.start().0 > 0
                 || !known.batches.iter().any(|batch| batch.is_marker || batch.is_transactional)

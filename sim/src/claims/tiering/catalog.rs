@@ -56,6 +56,8 @@ pub(crate) struct Catalog {
     trimmed_ends: BTreeMap<LogId, Offset>,
     /// The new start offsets of tiered partitions, until the caller takes them.
     pub(crate) removed: Vec<(TopicPartition, i64)>,
+    /// Those of the partitions whose tiering an operator has switched off.
+    pub(crate) given_up: Vec<(TopicPartition, i64)>,
     /// The claims that have applied, until the caller takes them.
     pub(crate) verdicts: Vec<(Named, Verdict)>,
     /// The most objects that the bucket has had since the clients have ended.
@@ -92,6 +94,7 @@ impl Catalog {
             untiered_starts: BTreeMap::new(),
             trimmed_ends: BTreeMap::new(),
             removed: Vec::new(),
+            given_up: Vec::new(),
             verdicts: Vec::new(),
             most_objects: 0,
             position: Offset(0),
@@ -283,6 +286,7 @@ impl Catalog {
                 (TopicPartition::new(topic.name.as_str(), log.partition), start.0)
             });
 
+            self.given_up.extend(removed.clone());
             self.removed.extend(removed);
             self.untiered_starts.extend(self.local_starts.get(log).map(|start| (*log, *start)));
         }
@@ -306,6 +310,11 @@ impl Catalog {
 
                 // The objects of a tier that the metadata has forgotten are kept, but not served.
                 let from = if self.has_lost_metadata { from.max(remote.began) } else { from };
+
+                // Uploads go past damage, and its records are gone once the log is salvaged.
+                let first = earlier.and_then(|it| it.segments.after(it.start).next());
+                let gap = first.filter(|_| self.impaired.contains(log));
+                let from = gap.map_or(from, |first| from.max(first.id.base));
                 let from = from
                     .max(self.untiered_starts.get(log).copied().unwrap_or_default())
                     .min(remote.start);
