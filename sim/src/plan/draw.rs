@@ -24,6 +24,7 @@ mod operators;
 mod outages;
 pub(super) mod procedures;
 mod racks;
+mod retention_races;
 mod roles;
 pub(super) mod schema_registry;
 mod share_workers;

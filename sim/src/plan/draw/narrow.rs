@@ -9,6 +9,7 @@ use super::dense::{
 };
 use super::fault_bursts::{Variety, draw_bursts};
 use super::outages::draw_outage;
+use super::retention_races::draw_retention_race;
 use super::{Allowed, set};
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::load_bursts::between;
@@ -77,6 +78,7 @@ fn draw_cluster(seed: u64, rng: &mut Rng, allows: Allowed, count: usize) -> Plan
     let mut plan = thin_out(rng, plan);
     let quiet_until_ms = match end_of_procedure(&plan) {
         Some(end_ms) => end_ms,
+        None if draw_retention_race(&mut plan) => load_ms - 1_000,
         None if rng.percent(OUTAGE_PERCENT) => draw_outage(rng, &mut plan).end,
         None => between(rng, 1_000, 2_000),
     };

@@ -49,7 +49,7 @@ fn draw_absence(rng: &mut Rng, server: usize, count: usize, ms: u64) -> Fault {
 }
 
 /// Cuts off the next broker that acknowledges records. Its clients stay, so its logs diverge.
-fn isolate_a_leader(count: usize, ms: u64) -> Fault {
+pub(super) fn isolate_a_leader(count: usize, ms: u64) -> Fault {
     let ways = (1..count).flat_map(|other| [(0, other), (other, 0)]).collect();
     let what = Fault::Part { shape: Shape::Isolated, ways, flaps_ms: 0, ms };
 
