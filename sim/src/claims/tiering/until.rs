@@ -46,7 +46,9 @@ impl PointInTime {
             // The cut of a transaction may take earlier records with it.
             let whole =
                 whole.logs.get(of).filter(|it| it.id == log.id && it.offsets.contains(&end));
-            let next = committed.from(end).first().filter(|_| whole.is_some());
+
+            // The model lacks the batches that a damaged leader has committed.
+            let next = committed.from(end).first().filter(|it| whole.is_some() && it.base <= end);
             if let Some(early) = next.filter(|it| it.max_timestamp <= self.at.0 && !it.is_marker) {
                 return Err(format!("{of} until {} lacks {early:?}", self.at.0));
             }

@@ -9,7 +9,7 @@ use crate::plan::load_bursts::between;
 use crate::rng::Rng;
 
 /// The percentage of the narrow plans of clusters that are shaped.
-const PERCENT: u64 = 4;
+const PERCENT: u64 = 6;
 /// The time of the first cut, in milliseconds.
 const FIRST_CUT_MS: u64 = 1_500;
 /// How long a cut outlasts the session of a broker, and then the pause, in milliseconds.
@@ -27,7 +27,6 @@ pub(super) fn draw_retention_race(plan: &mut Plan) -> bool {
     let retention_bytes = segment_bytes / 2 + rng.below(segment_bytes);
     let topics = plan.users.iter_mut().flat_map(|user| user.topics_mut());
     for topic in topics.filter(|topic| topic.name == "t0") {
-        topic.replicas = topic.replicas.max(Some(3));
         set(&mut topic.configs, "internal.segment.bytes", segment_bytes);
         set(&mut topic.configs, "retention.bytes", retention_bytes);
     }
