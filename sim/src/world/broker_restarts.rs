@@ -12,6 +12,7 @@ use super::{Phase, World};
 use crate::committed_partitions::place;
 use crate::disk::SimDisk;
 use crate::history::restarts::{DiskChange, Restart};
+use crate::log_model;
 
 /// How often a damaged disk may fail its broker before the broker is given up.
 const MAX_DEATHS: u32 = 10;
@@ -229,7 +230,15 @@ impl World {
         self.has_vital_damage[id] = !self.servers[id].volumes.with_vital_damage.is_empty();
         self.servers[id].volumes.ids.clear();
         self.servers[id].wipes += u8::from(self.servers.len() > 1);
+
+        // A log on another volume keeps its damage.
+        let disk = &self.servers[id].disk;
+        let files = disk.paths();
+        let mut damaged = self.watch.damaged_logs(id);
+        damaged.retain(|log| !log_model::segments(disk, &files, *log).is_empty());
+
         self.watch.wiped(id);
+        damaged.into_iter().for_each(|log| self.watch.damage_log(id, log));
     }
 
     /// Starts the decommissioned broker again whenever it has been unregistered.
