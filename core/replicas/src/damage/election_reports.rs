@@ -95,14 +95,14 @@ impl Replicas {
         }
     }
 
-    /// Returns whether this broker leads with a log that damage has taken offline. No follower can
-    /// catch up with it, so only a comparison can find a successor.
+    /// Returns whether this broker leads with a log that damage has taken offline, or whose disk was
+    /// replaced. No follower can catch up with it, so only an election can find a successor.
     fn blocks_followers(&self, metadata: &Metadata, log: LogId) -> bool {
         let state = metadata.image().partition(log);
 
         state.is_some_and(|state| state.lacks_successor_of(metadata.me()))
             && self.partitions.get(&log).is_some_and(|partition| partition.is_offline())
-            && self.dir_of(log).is_online()
+            && !matches!(self.dir_of(log).state, LogDirState::Offline(_))
     }
 
     fn report(&self, metadata: &Metadata, log: LogId) -> Option<LogReport> {
