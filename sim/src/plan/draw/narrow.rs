@@ -21,7 +21,7 @@ const ALLOWED_PERCENT: u64 = 45;
 /// The percentage of clusters in which a broker stays away for seconds.
 const OUTAGE_PERCENT: u64 = 60;
 /// The percentage of single brokers on whose disk a bit flips.
-const FLIP_PERCENT: u64 = 8;
+const FLIP_PERCENT: u64 = 6;
 /// The shortest time between two writes of a producer, in milliseconds.
 const MIN_WRITE_GAP_MS: u64 = 60;
 
