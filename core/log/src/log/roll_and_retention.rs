@@ -189,8 +189,8 @@ impl Segments {
 
     /// Removes everything at or beyond `end`. For batches that were not flushed, the previous state
     /// is restored exactly. If a segment begins at `end` and existed before the truncated batches,
-    /// it stays, empty. If flushed batches are truncated, the last segment keeps its old size: see
-    /// [`Self::await_size`].
+    /// it stays, empty. If flushed batches are truncated, the last segment keeps its old size until
+    /// the disk reports the new one.
     pub fn truncate(&mut self, end: Offset) {
         let first = self.unflushed.partition_point(|before| before.batch < end);
         let cut = self.unflushed.drain(first..).next().filter(|cut| cut.end <= end);
