@@ -276,7 +276,8 @@ pub struct Trim {
     pub done_at: Moment,
     /// Its outcome. If it is done, with the log start offset in the response.
     pub fate: Fate,
-    /// Whether a client requested it. Otherwise the deletion was observed at a broker.
+    /// Whether a client requested it, or an operator has switched tiering off. Otherwise the
+    /// deletion was observed at a broker.
     pub is_asked: bool,
 }
 
