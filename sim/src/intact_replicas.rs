@@ -166,6 +166,11 @@ impl IntactReplicas {
         self.by_log.get(&log).is_some_and(|holdings| holdings.damaged.contains(&server))
     }
 
+    /// Returns whether a replica's only damage is a lost end.
+    pub(crate) fn is_shortened(&self, log: LogId, server: usize) -> bool {
+        self.by_log.get(&log).is_some_and(|holdings| holdings.shortened.contains(&server))
+    }
+
     /// Returns the logs for which [`Self::is_damaged`] holds.
     pub(crate) fn damaged_on(&self, server: usize) -> impl Iterator<Item = LogId> + '_ {
         self.by_log.keys().copied().filter(move |log| self.is_damaged(*log, server))

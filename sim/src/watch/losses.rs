@@ -90,6 +90,11 @@ impl Watch {
         self.partitions.replicas.is_damaged(log, server)
     }
 
+    /// Returns whether a broker's log of this partition has only lost its end.
+    pub(crate) fn is_log_shortened(&self, server: usize, log: LogId) -> bool {
+        self.partitions.replicas.is_shortened(log, server)
+    }
+
     /// Returns a broker's logs that are damaged, or missing since its disk has lost them.
     pub(crate) fn damaged_logs(&self, server: usize) -> Vec<LogId> {
         self.partitions.replicas.damaged_on(server).collect()

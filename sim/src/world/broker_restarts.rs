@@ -231,11 +231,12 @@ impl World {
         self.servers[id].volumes.ids.clear();
         self.servers[id].wipes += u8::from(self.servers.len() > 1);
 
-        // A log on another volume keeps its damage.
+        // A log on another volume keeps its bad bytes. One that is only short catches up.
         let disk = &self.servers[id].disk;
         let files = disk.paths();
         let mut damaged = self.watch.damaged_logs(id);
         damaged.retain(|log| !log_model::segments(disk, &files, *log).is_empty());
+        damaged.retain(|log| !self.watch.is_log_shortened(id, *log));
 
         self.watch.wiped(id);
         damaged.into_iter().for_each(|log| self.watch.damage_log(id, log));
