@@ -22,7 +22,7 @@ SIOCSIFFLAGS = 0x8914
 IFF_UP = 1
 
 ETC = {
-    "hosts": "127.0.0.1 localhost\n" + "".join(f"{address} {name}\n" for name, address in ADDRESSES.items()),
+    "hosts": "127.0.0.1 localhost old-broker\n" + "".join(f"{address} {name}\n" for name, address in ADDRESSES.items()),
     "nsswitch.conf": "hosts: files\npasswd: files\ngroup: files\n",
     "passwd": f"root:x:0:0::{HOME}:/bin/bash\nquipu:x:{QUIPU_USER}:{QUIPU_USER}::/var/lib/quipu:/usr/sbin/nologin\n",
     "group": f"root:x:0:\nquipu:x:{QUIPU_USER}:\n",
@@ -104,6 +104,11 @@ class Machine:
 
         self.mount(HERE / "bin", "/opt/manual")
         self.mount(binary, "/opt/quipu/quipu")
+
+        if jars := os.environ.get("KAFKA_JARS"):
+            self.mount(jars, "/opt/kafka")
+            for settings in pathlib.Path("/etc").glob("java*"):
+                self.mount(settings, settings)
 
     def mount(self, source, inside, mode="ro"):
         target = self.path(inside)

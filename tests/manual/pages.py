@@ -26,7 +26,7 @@ class Step:
     """A block, one command of a console block, or a comment that acts."""
 
     place: str
-    # One of sh, console, python, run and include. It is empty while a comment waits for its block.
+    # One of sh, console, file, run and include. It is empty while a comment waits for its block.
     kind: str = ""
     text: str = ""
     shown: str = ""
@@ -37,6 +37,7 @@ class Step:
     is_retried: bool = False
     exit_code: int = 0
     skip_reason: str = ""
+    file_name: str = ""
 
     def title(self):
         first_line = self.text.partition("\n")[0]
@@ -113,6 +114,8 @@ def apply_option(step, option):
             step.exit_code = int(code)
         case ["skip", *reason] if reason:
             step.skip_reason = " ".join(reason)
+        case ["save", name]:
+            step.file_name = name
         case ["interrupt"]:
             step.interrupts = True
         case ["include", target, language]:
@@ -132,7 +135,13 @@ def steps_of_block(block, step, page_text):
     if language == "python" and not step.skip_reason and f"python {program_name(body, step.place)}" not in page_text:
         raise PageError(f"{step.place}: the page never runs this program")
 
-    if language in ("sh", "python"):
+    if language == "python" and not step.skip_reason:
+        step = dataclasses.replace(step, file_name=program_name(body, step.place))
+
+    if step.file_name or language == "python":
+        return [dataclasses.replace(step, kind="file", text=body)]
+
+    if language == "sh":
         return [dataclasses.replace(step, kind=language, text=body)]
 
     if language == "console":

@@ -7,7 +7,7 @@ import textwrap
 import time
 
 from machines import build_machines
-from pages import PageError, is_shown, program_name, read_steps, with_included_steps
+from pages import PageError, is_shown, read_steps, with_included_steps
 
 # Long enough for a machine that compiles meanwhile.
 PATIENCE_S = 90
@@ -34,8 +34,8 @@ def take(step, machine, machines):
     if step.interrupts:
         interrupt(step, machine)
 
-    if step.kind == "python":
-        machine.save(program_name(step.text, step.place), step.text)
+    if step.kind == "file":
+        machine.save(step.file_name, step.text)
     elif step.is_background:
         machine.start(step.text)
     else:

@@ -19,6 +19,7 @@ A comment `<!-- test: OPTION; OPTION -->` applies to the block right after it:
     interrupt            first sends Ctrl-C to the machine's background block, which must then exit with 0
     retry                repeats it until it passes; this is how a page waits
     exit 3               expects this exit code
+    save NAME            saves it under this name, whatever its language is
     skip REASON          does not run it; the reason has no semicolon
 
 These make the comment a step of its own, which readers do not see. The options above apply to `run` too:
@@ -41,6 +42,7 @@ import subprocess
 import sys
 import tempfile
 
+import apache_kafka
 import guards
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -61,8 +63,16 @@ PAGES = [
     "docs/guides/monitoring.md",
     "docs/guides/production.md",
     "docs/guides/upgrading.md",
+    "docs/guides/damaged-data.md",
+    "docs/guides/durability.md",
+    "docs/guides/groups.md",
+    "docs/guides/share-groups.md",
+    "docs/guides/schema-registry.md",
     "docs/start/tutorial.md",
 ]
+
+# These need Java, Maven and a few minutes.
+PAGES_WITH_KAFKA = ["docs/guides/migrating.md"]
 
 # The pages mostly wait.
 PAGES_AT_ONCE = 4
@@ -88,6 +98,7 @@ def follow(python, binary, page):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True, type=os.path.abspath, help="the quipu binary")
+    parser.add_argument("--kafka", action="store_true", help="follow the pages that need Apache Kafka, in /opt/kafka")
     parser.add_argument("pages", nargs="*", metavar="PAGE", type=os.path.abspath, help="by default, all covered pages")
     args = parser.parse_args()
 
@@ -96,6 +107,10 @@ def main():
 
     python = install()
     words = []
+
+    if args.kafka:
+        os.environ["KAFKA_JARS"] = str(apache_kafka.fetch_jars())
+        args.pages = args.pages or [ROOT / page for page in PAGES_WITH_KAFKA]
 
     with concurrent.futures.ThreadPoolExecutor(PAGES_AT_ONCE) as pool:
         pages = args.pages or [ROOT / page for page in PAGES]

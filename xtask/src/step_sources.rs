@@ -34,8 +34,16 @@ const EVERYTHING: [&str; 3] =
     [".", ":!docs/internals/simulation.md", ":!xtask/release-results.jsonl"];
 
 /// The steps that test or ship pages of the manual.
-const READ_THE_MANUAL: [&str; 7] =
-    ["clients", "documents", "helm", "manual", "package-files", "packages", "tests"];
+const READ_THE_MANUAL: [&str; 8] = [
+    "clients",
+    "documents",
+    "helm",
+    "kafka-migration",
+    "manual",
+    "package-files",
+    "packages",
+    "tests",
+];
 
 /// Returns the sources of a step, as git's pathspecs. Those of CI and `docs` are quick, and depend on
 /// all code.

@@ -262,6 +262,14 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     .requires(requirements::chromium)
     .counts(36),
     waits(
+        "kafka-migration",
+        "the guide for coming from Apache Kafka, with MirrorMaker",
+        Run("python3 tests/manual/run.py --binary SERVER --kafka"),
+    )
+    .holds(&[Maven, Processors, Pytest])
+    .requires(requirements::root_user)
+    .counts(13),
+    waits(
         "tiering-large",
         "5 GB through 500 MB of local retention, under faults",
         Run("python3 tests/tiering/run.py --binary SERVER --large"),
