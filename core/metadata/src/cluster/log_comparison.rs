@@ -129,7 +129,15 @@ impl LogReport {
         let is_newer = self.last_epoch() > other.last_epoch()
             && (self.end > other.end || !self.condition.is_truncated());
 
-        other.condition == Condition::Copied && is_newer && has_committed
+        other.condition == Condition::Copied && is_newer && has_committed && self.outlasted(other)
+    }
+
+    /// Returns whether this log's later epochs are known to have replaced the end of `other`. If not,
+    /// a still later leader may have committed that end without writing a record of its own.
+    fn outlasted(&self, other: &LogReport) -> bool {
+        let is_from_last_leader = self.last_epoch() >= Some(LeaderEpoch(self.leader_epoch.0 - 1));
+
+        is_from_last_leader || self.epoch_before(self.high) > other.last_epoch()
     }
 
     /// Returns the epoch of the record before an offset, if the report has it.
@@ -241,10 +249,17 @@ impl<'a> Comparison<'a> {
     fn best_candidate(&self) -> Option<Reported<'a>> {
         let usable =
             || self.candidates().filter(|(_, report)| report.condition != Condition::Offline);
-        let whole = usable().filter(|(_, report)| !report.condition.is_truncated());
+        let whole = || usable().filter(|(_, report)| !report.condition.is_truncated());
         let truncated = usable().filter(|(_, report)| report.condition.is_truncated());
 
-        let newest = first_of_greatest(whole, |report| (report.last_epoch(), report.end));
+        // A copy may end with records that its broker has truncated since, even of a later epoch.
+        let is_copy = |report: &LogReport| report.condition == Condition::Copied;
+        let originals = || whole().filter(|(_, report)| !is_copy(report));
+        let current = whole().filter(|(_, report)| {
+            !is_copy(report) || originals().all(|(_, original)| report.contains(original))
+        });
+
+        let newest = first_of_greatest(current, |report| (report.last_epoch(), report.end));
         first_of_greatest(newest.into_iter().chain(truncated), |report| report.end)
     }
 

@@ -65,11 +65,29 @@ fn longest_log_leads_and_preferred_leader_wins_a_tie() {
 #[test]
 fn copy_with_a_tail_that_was_truncated_since_loses_to_a_newer_log() {
     let copy = log(Copied, &[(0, 0), (1, 26)], 27);
-    let newer = log(Crashed, &[(0, 0), (3, 26)], 77);
+    let newer = log(Crashed, &[(0, 0), (8, 26)], 77);
     let reports = |copy| [(1, plain(Intact, 20)), (2, copy), (3, newer.clone())];
 
     assert_eq!(verdict(&[2], &reports(copy.clone())), elect(3));
     assert_eq!(verdict(&[2], &reports(LogReport { high: Offset(27), ..copy })), elect(2));
+}
+
+#[test]
+fn deposed_leader_wins_against_a_copy_only_with_committed_records() {
+    let deposed = |high| LogReport { high: Offset(high), ..log(Intact, &[(0, 0), (1, 6)], 8) };
+    let reports = |high| [(1, plain(Copied, 7)), (2, plain(Copied, 7)), (3, deposed(high))];
+
+    assert_eq!(verdict(&[1, 2], &reports(6)), elect(1));
+    assert_eq!(verdict(&[1, 2], &reports(7)), elect(3));
+}
+
+#[test]
+fn copy_wins_against_an_eligible_original_only_by_continuing_it() {
+    let copy = log(Copied, &[(0, 0), (1, 6)], 8);
+    let reports = |end| [(1, copy.clone()), (2, plain(Crashed, end)), (3, plain(Intact, 0))];
+
+    assert_eq!(verdict(&[1, 2], &reports(7)), elect(2));
+    assert_eq!(verdict(&[1, 2], &reports(6)), elect(1));
 }
 
 #[test]
