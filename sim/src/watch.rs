@@ -286,6 +286,7 @@ impl Watch {
             self.leader_epochs.stepped(scene.server, scene.broker);
         }
         self.judge(verdicts);
+        self.note_paused_trims(scene);
         self.check_tiers(scene);
     }
 

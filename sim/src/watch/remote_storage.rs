@@ -29,6 +29,19 @@ impl Watch {
         }
     }
 
+    /// Records the deletions that clients can see, while a move between disks holds back their
+    /// operations. The claims judge them when those are sent.
+    pub(super) fn note_paused_trims(&mut self, scene: &Scene<'_>) {
+        for (log, name, _) in scene.logs().filter(|(log, ..)| scene.broker.is_paused(log.id())) {
+            let known = self.models[scene.server].logs.get(&log.id()).map_or(0, |it| it.start);
+            let topic = scene.broker.image().topic_by_id(log.id().topic);
+
+            if log.start().0 > known && topic.is_some_and(|topic| !is_tiered(topic)) {
+                self.removed.push((TopicPartition::new(name, log.id().partition), log.start().0));
+            }
+        }
+    }
+
     /// Checks the deletions that the sweep of a broker has just asked for.
     pub(crate) fn swept(&mut self, broker: &Broker) {
         if let Some(catalog) = &mut self.catalog {
