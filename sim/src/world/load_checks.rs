@@ -46,6 +46,8 @@ pub(super) struct LoadChecks {
     next_sample_at: Moment,
     /// The first sample with all replicas in sync, and the epoch of the quorum then.
     first_sample: Option<(ReplicaSums, u64)>,
+    /// How long after the start of the load that sample was taken, in milliseconds.
+    late_ms: u64,
 }
 
 impl LoadChecks {
@@ -61,7 +63,8 @@ impl LoadChecks {
             watch.applied.extend(["B1", "B5", "B6", "B7"]);
         }
 
-        Some(LoadChecks { expected, next_sample_at: STARTS_AT_MS * 1_000, first_sample: None })
+        let next_sample_at = STARTS_AT_MS * 1_000;
+        Some(LoadChecks { expected, next_sample_at, first_sample: None, late_ms: 0 })
     }
 
     /// Takes a sample, if one is due.
@@ -105,6 +108,7 @@ impl LoadChecks {
             // Split votes may delay the first election, and with it the topic, past the start.
             None if self.expected.is_stable && sums.outside_isr == 0 && has_topic(servers) => {
                 self.first_sample = Some(sample);
+                self.late_ms = now / 1_000 - STARTS_AT_MS;
             }
             None => {}
         }
@@ -122,7 +126,11 @@ impl LoadChecks {
         servers.iter_mut().for_each(|server| server.work = None);
 
         let Some(planned) = self.expected.least_records else { return };
-        let least = for_actual_leaders(planned, plan, servers);
+
+        // The throughput is that of a cluster that has formed, but for half of the time at least.
+        let load_ms = plan.load_ms - STARTS_AT_MS;
+        let formed_ms = load_ms - self.late_ms.min(load_ms / 2);
+        let least = for_actual_leaders(planned, plan, servers) * formed_ms / load_ms;
         let done = history.sends.iter().filter(|sent| matches!(sent.fate, Fate::Done(_))).count();
 
         expect(watch, GIVES_THROUGHPUT, done as u64 >= least, || {
