@@ -103,7 +103,7 @@ pub(super) const REPLICAS: &[ConfigDef] = &[
     def("leader.imbalance.check.interval.seconds", Long, "300")
         .at_least(1)
         .doc("How often the active controller checks whether preferred leaders should be elected."),
-    def("leader.imbalance.per.broker.percentage", Int, "10").at_least(0).doc(
+    def("leader.imbalance.per.broker.percentage", Int, "0").at_least(0).doc(
         "Preferred leaders are elected when other brokers lead more than this percentage of a \
          broker's partitions.",
     ),
