@@ -103,7 +103,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     )
     .holds(&[Pytest])
     .requires(requirements::root_user)
-    .counts(170),
+    .counts(200),
     waits(
         "helm",
         "the Helm chart, with its containers as processes",

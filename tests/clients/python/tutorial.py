@@ -13,7 +13,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests" / "manual"))
 
-from pages import PageError, Step, is_shown, program_name, read_steps  # noqa: E402
+from pages import PageError, Step, is_shown, read_steps  # noqa: E402
 
 COMMAND_SECONDS = 60
 
@@ -27,8 +27,8 @@ def follow(directory: Path) -> None:
     for step in read_steps(ROOT / "docs" / "start" / "tutorial.md"):
         if step.is_background:
             restart_broker()
-        elif step.kind == "python":
-            (directory / program_name(step.text, step.place)).write_text(step.text)
+        elif step.kind == "file":
+            (directory / step.file_name).write_text(step.text)
         elif step.kind == "console":
             run_command(step, directory)
 
