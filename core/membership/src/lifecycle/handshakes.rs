@@ -8,7 +8,7 @@
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::phase::Phase;
-use quipu_metadata::cluster::registered_broker::DirectoryId;
+use quipu_metadata::cluster::registered_broker::{DirectoryId, lacks_mark};
 use quipu_protocol::ids::BrokerId;
 use quipu_replicas::Replicas;
 use quipu_step::interface::Effect;
@@ -58,7 +58,7 @@ impl Membership {
         incarnation: u64,
     ) {
         let is_known =
-            incarnation == metadata.run().0 || self.lifecycle.runs.contains(&incarnation);
+            incarnation == metadata.run().0 || !lacks_mark(&self.lifecycle.runs, incarnation);
         if directory != self.lifecycle.identity.directory_id
             || is_known
             || self.lifecycle.next_directory.is_some()

@@ -8,6 +8,7 @@
 use bytes::Bytes;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_metadata::cluster::registered_broker::MAX_RUNS;
 use quipu_metadata::quorum::{ElectionState, Quorum};
 use quipu_protocol::time::Instant;
 use quipu_replicas::Replicas;
@@ -84,10 +85,6 @@ fn keep_run(
     membership.lifecycle.runs.drain(..more);
     drive_quorum(metadata, replicas, membership, step, |quorum, _, _, out| quorum.keep_again(out));
 }
-
-/// The most runs that are stored. The cluster soon knows a registered run, and only the newest of
-/// those counts. The others are runs that ended before they knew whether they were registered.
-pub(crate) const MAX_RUNS: usize = 200;
 
 /// The marks of the current run.
 #[derive(Debug)]

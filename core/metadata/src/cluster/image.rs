@@ -16,7 +16,7 @@ use crate::cluster::balancer::state::BalancerState;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
-use crate::cluster::registered_broker::{DirectoryId, Holder, Registration};
+use crate::cluster::registered_broker::{DirectoryId, Holder, Registration, lacks_mark};
 use crate::cluster::remote::catalog::RemoteCatalog;
 use crate::cluster::safeguards::Safeguards;
 use crate::cluster::topic_names::shown_ambiguously;
@@ -412,8 +412,8 @@ impl MetadataImage {
     }
 
     /// Returns whether a run of a broker started from an out-of-date copy of its data directory:
-    /// another run with the same directory is registered, and its newest mark is not among the
-    /// `runs` that this directory lists. Brokers that support only level 1 do not send their runs.
+    /// another run with the same directory is registered, and the `runs` that this directory lists
+    /// lack its newest mark. Brokers that support only level 1 do not send their runs.
     pub fn is_older_copy(
         &self,
         broker: BrokerId,
@@ -424,7 +424,7 @@ impl MetadataImage {
         let known = self.brokers.get(&broker).filter(|r| r.directory == Some(directory));
         self.level >= FeatureLevel::RUNS
             && known.is_some_and(|r| r.incarnation != incarnation)
-            && self.newest_mark(broker).is_some_and(|mark| !runs.contains(&mark))
+            && self.newest_mark(broker).is_some_and(|mark| lacks_mark(runs, mark))
     }
 
     /// Returns the next producer id to allocate.
@@ -443,7 +443,7 @@ fn replace_configs(all: &mut Arc<BTreeMap<String, Configs>>, name: &str, configs
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::registered_broker::PeerAddress;
+    use crate::cluster::registered_broker::{MAX_RUNS, PeerAddress};
     use quipu_protocol::ids::Offset;
 
     fn created(id: u8, name: &str) -> MetadataRecord {
@@ -524,6 +524,16 @@ mod tests {
         assert_eq!(MetadataImage::decode(&image.encode()), Ok(image.clone()));
         image.apply(&registered(6));
         assert_eq!(image.newest_mark(broker), Some(6));
+    }
+
+    #[test]
+    fn only_a_full_list_may_have_forgotten_a_mark() {
+        let full: Vec<u64> = (1..=MAX_RUNS as u64).map(|mark| mark * 10).collect();
+
+        assert!(!lacks_mark(&full, 5));
+        assert!(lacks_mark(&full, 15));
+        assert!(lacks_mark(&full, u64::MAX));
+        assert!(lacks_mark(&full[1..], 5));
     }
 
     #[test]

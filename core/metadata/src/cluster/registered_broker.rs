@@ -14,6 +14,18 @@ pub fn incarnation(number: u32, random: u64) -> u64 {
     u64::from(number) << 32 | random & u64::from(u32::MAX)
 }
 
+/// The most runs and marks that a data directory stores. It forgets the oldest ones.
+pub const MAX_RUNS: usize = 200;
+
+/// Returns whether a directory that stores these runs and marks has never had `mark`. They grow
+/// with time, so one that is below a full list may be forgotten: a node that was away for long
+/// knows no other.
+pub fn lacks_mark(runs: &[u64], mark: u64) -> bool {
+    let may_be_forgotten = runs.len() >= MAX_RUNS && mark < runs[0];
+
+    !may_be_forgotten && !runs.contains(&mark)
+}
+
 /// The address of one of a broker's listeners, for clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Endpoint {
