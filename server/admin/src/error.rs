@@ -615,7 +615,7 @@ fn hint(error: &CallError) -> &'static str {
     match connection {
         Some(ConnectionFailure::ClosedByBroker) => {
             " (does this listener want TLS or SASL? see --command-config. A broker also closes \
-             connections beyond its limits; its log says why)"
+             connections beyond its limits, and while it has no controller; its log says why)"
         }
         Some(ConnectionFailure::Handshake) => {
             " (check security.protocol and ssl.truststore.location in --command-config)"

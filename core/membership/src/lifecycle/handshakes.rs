@@ -68,9 +68,10 @@ impl Membership {
 
         let leads = self.quorum().is_some_and(|quorum| quorum.is_leader());
         if leads || metadata.is_ready() {
-            let why = "this data directory is an older copy: the broker has run on a newer one since. \
-                       Start it on the newer directory, or empty this one: the broker then copies all \
-                       data from the others";
+            let why = "this data directory is an older copy: another node knows a later run of this \
+                       broker. Do not empty it: it may have the only copy of records that were \
+                       acknowledged here. Start the broker again, and follow `quipu cluster health` \
+                       (docs/guides/backups.md, \"A node returns after a restore\")";
             return failure::die(metadata, self, step, why.into());
         }
 

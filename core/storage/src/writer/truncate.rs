@@ -321,8 +321,8 @@ pub(super) fn find_point<D: Disk>(
         return Err(ReadError::Damaged(format!(
             "it should be cut to offset {to}, as its leader's log is, but here that is inside a \
              batch that ends at {next}: one of the two disks has lost what it had said was \
-             written. Nothing was cut; stop this broker, empty its data directory, and it takes a \
-             copy from the others"
+             written. Nothing was cut; start this broker on an empty data directory, and it takes a \
+             copy from the others. Keep this directory: it may have records that they lack"
         )));
     }
 
