@@ -2,9 +2,11 @@
 //! of the health check unless another replica had them.
 
 use quipu_base::health::problem::Problem;
+use quipu_log::log::Log;
 use quipu_metadata::Metadata;
+use quipu_metadata::cluster::partition::PartitionState;
 use quipu_metadata::cluster::topic_names::CLUSTER_METADATA;
-use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use quipu_step::step_context::StepContext;
 use quipu_storage::ops::{RecoveredLog, TailKind, TruncatedTail};
 
@@ -38,7 +40,17 @@ pub(crate) struct Losses {
 struct Loss {
     /// The offset at which the log has ended since.
     from: Offset,
+    /// The stored high watermark.
+    committed: Offset,
+    /// The leader epoch in which the partition was last seen without a leader.
+    leaderless_in: Option<LeaderEpoch>,
     description: String,
+}
+
+impl Loss {
+    fn new(from: Offset, committed: Offset, description: String) -> Loss {
+        Loss { from, committed, leaderless_in: None, description }
+    }
 }
 
 impl Losses {
@@ -47,6 +59,25 @@ impl Losses {
     pub(crate) fn leads(&mut self, end: Offset) {
         if let Some(loss) = self.at_start.take().filter(|loss| loss.from == end) {
             self.lost = Some(loss.description);
+        }
+    }
+
+    /// Follows a change of the partition. Once the log is in sync again after an election, it shows
+    /// whether the winner had the committed records.
+    pub(crate) fn partition_changed(&mut self, me: BrokerId, state: &PartitionState, log: &Log) {
+        let Some(loss) = &mut self.at_start else { return };
+        if state.leader.is_none() {
+            loss.leaderless_in = Some(state.leader_epoch);
+            return;
+        }
+
+        let Some(epoch) = loss.leaderless_in.take_if(|_| state.isr.contains(&me)) else { return };
+        let later = log.epochs().newest(usize::MAX).iter().find(|it| it.epoch > epoch);
+        let kept = later.map_or(log.end(), |it| it.start);
+
+        if kept < loss.committed {
+            self.lost =
+                Some(format!("{}. The partition went on from offset {kept}", loss.description));
         }
     }
 }
@@ -142,7 +173,7 @@ impl FoundAtStart {
         step.warn(format!("{description}. {REMEDY}"));
 
         let description = description + &open_transactions(topic, log);
-        losses.at_start = Some(Loss { from: log.end, description });
+        losses.at_start = Some(Loss::new(log.end, high, description));
 
         true
     }
@@ -165,7 +196,7 @@ impl FoundAtStart {
             end.0 - 1
         );
         step.warn(format!("{description}. {REMEDY}"));
-        losses.at_start = Some(Loss { from: Offset(0), description });
+        losses.at_start = Some(Loss::new(Offset(0), high, description));
 
         true
     }

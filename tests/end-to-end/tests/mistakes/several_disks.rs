@@ -11,8 +11,9 @@ use quipu_core::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 use quipu_core::wire::{ErrorCode, Request, Response};
 use quipu_end_to_end::kafka::{Admin, Record, send_all, until};
 use quipu_end_to_end::line::Line;
-use quipu_end_to_end::manual_cluster::ManualCluster;
+use quipu_end_to_end::manual_cluster::{ManualCluster, copy_over};
 
+use super::forgetful_disks::health_says;
 use super::put_back::{five_records_are_kept, log_in};
 use super::{THREE, has, write};
 
@@ -125,6 +126,38 @@ fn only_replica_on_a_missing_disk_returns_with_it() {
     cluster.healthy(&[ID]);
     write(&all, "goes", 20..30);
     has(&all, "goes", 0..30);
+}
+
+#[test]
+fn health_reports_committed_records_that_a_restored_disk_lacks() {
+    let mut cluster = ManualCluster::new(3, &[]);
+    let voters = cluster.voters(&THREE);
+    let flags = ["--voters", voters.as_str()];
+    start(&mut cluster, &flags);
+    [2, 3].iter().for_each(|id| cluster.start(*id, &flags));
+    cluster.in_sync(&THREE);
+
+    let all = cluster.bootstrap(&THREE);
+    Admin::new(&all).create_placed("orders", &[&[ID, 2]], &[]).unwrap();
+    move_to(&mut cluster, "orders", 2);
+    write(&all, "orders", 0..10);
+
+    cluster.stop(ID);
+    copy_over(&disk(&cluster, 2), &disk(&cluster, 0));
+    start(&mut cluster, &flags);
+    cluster.in_sync(&THREE);
+    write(&all, "orders", 10..20);
+
+    cluster.stop(2);
+    write(&cluster.bootstrap(&[ID, 3]), "orders", 20..30);
+    cluster.stop(ID);
+    fs::remove_dir_all(disk(&cluster, 2)).unwrap();
+    fs::rename(disk(&cluster, 0), disk(&cluster, 2)).unwrap();
+
+    start(&mut cluster, &flags);
+    cluster.start(2, &flags);
+    health_says(&cluster, &THREE, "The partition went on from offset 20");
+    has(&all, "orders", 0..20);
 }
 
 #[test]
