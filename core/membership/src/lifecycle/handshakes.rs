@@ -125,9 +125,7 @@ pub(crate) fn validate_handshake(
              {broker} and start it there. If it runs twice, stop the process on the copy"
         )));
         membership.lifecycle.peers.report_later_run(metadata, step, broker);
-    } else if !awaits_handshakes(metadata, membership)
-        && let Some(quorum) = membership.metadata_log.quorum.as_mut()
-    {
+    } else if let Some(quorum) = membership.metadata_log.quorum.as_mut() {
         quorum.handshake_completed(step.now.mono);
     }
 
@@ -135,12 +133,4 @@ pub(crate) fn validate_handshake(
     if let Some(cluster) = cluster {
         start_options::check_cluster_of_peer(metadata, membership, step, broker, &cluster);
     }
-}
-
-/// Returns whether this node may run on a copy, and a registered node has yet to connect.
-fn awaits_handshakes(metadata: &Metadata, membership: &Membership) -> bool {
-    let is_unheard =
-        |id: &BrokerId| *id != metadata.me() && membership.lifecycle.peers.get(*id).is_none();
-
-    membership.metadata_log.is_surveying() && metadata.draft().brokers().keys().any(is_unheard)
 }

@@ -45,7 +45,8 @@ pub(crate) fn join(
         Err(why) => {
             let why = format!(
                 "the votes of this broker are lost: {why}. Voting again could elect two leaders. \
-                 Empty the data directory, and the broker joins as a new one"
+                 Start the broker on an empty data directory, and it joins as a new one. Keep this \
+                 directory until the cluster is healthy"
             );
             return failure::die(metadata, membership, step, why);
         }
@@ -65,9 +66,6 @@ pub(crate) fn join(
     let voters = voters(metadata, membership);
     let leads_after = if has_no_others(metadata, &membership.metadata_log, &voters) {
         Duration::ZERO
-    } else if replicas.found().is_copy() {
-        // The other nodes may be restored too, and one of them may know a newer run.
-        metadata.config().cluster.recovery_wait.max(LEADS_AFTER)
     } else {
         LEADS_AFTER
     };

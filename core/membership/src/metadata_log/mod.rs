@@ -8,6 +8,7 @@ pub(crate) mod errors;
 pub(crate) mod fetches;
 pub(crate) mod join_quorum;
 pub(crate) mod new_cluster;
+pub(crate) mod newer_observers;
 pub(crate) mod recovery_decision;
 pub(crate) mod recovery_state;
 pub(crate) mod recovery_survey;

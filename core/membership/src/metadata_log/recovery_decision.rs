@@ -18,9 +18,10 @@ use quipu_storage::ops::StateFile;
 
 use crate::Membership;
 use crate::metadata_log::MetadataLog;
+use crate::metadata_log::newer_observers::observers;
 use crate::metadata_log::recovery_state::{Recovery, Survey};
 
-/// The epochs that a recovery skips beyond the newest known one, of the quorum and of partitions.
+/// The fewest epochs that are skipped beyond the newest known one, of the quorum and of partitions.
 /// Absent nodes may have gone further, and would take new records for their own in the same epoch.
 const SKIPPED_EPOCHS: i32 = 10_000;
 /// The producer ids that a recovery skips. Lost metadata may have given them out, and the batches of
@@ -62,6 +63,11 @@ pub(crate) fn begin(
     let wait = metadata.config().cluster.recovery_wait;
     let has_other_nodes = metadata.draft().brokers().keys().any(|id| *id != metadata.me());
 
+    if replicas.found().is_copy() && !metadata.is_alone() {
+        quorum.skip_epochs(epochs_to_skip(step));
+        quorum.await_observers(observers(metadata, quorum.voters()).collect());
+    }
+
     if metadata_log.options.recover_quorum {
         step.warn(format!(
             "--recover-quorum: for {} s, this broker looks for a working quorum and for newer \
@@ -92,7 +98,10 @@ pub(crate) fn awaits_snapshot(metadata_log: &MetadataLog, of: OffsetAndEpoch) ->
 }
 
 /// Makes this node the only voter. Returns the epoch in which it is to stand for election.
-pub(crate) fn decide(metadata_log: &mut MetadataLog) -> Option<LeaderEpoch> {
+pub(crate) fn decide(
+    metadata_log: &mut MetadataLog,
+    step: &mut StepContext,
+) -> Option<LeaderEpoch> {
     let Recovery::Surveying(survey) = &metadata_log.recovery else { return None };
     let nodes = || survey.nodes.values().map(|(_, node)| node);
 
@@ -100,7 +109,7 @@ pub(crate) fn decide(metadata_log: &mut MetadataLog) -> Option<LeaderEpoch> {
     let of_logs =
         nodes().map(|node| node.newest_leader_epoch).filter(|it| *it < MAX_LEADER_EPOCH).max();
     metadata_log.recovery = Recovery::Decided(of_logs.unwrap_or_default());
-    Some(beyond(epoch))
+    Some(beyond(epoch, step))
 }
 
 impl Membership {
@@ -132,7 +141,7 @@ impl Membership {
             },
         ];
 
-        records.extend(safeguards(image, metadata.config(), of_logs));
+        records.extend(safeguards(image, metadata.config(), step, of_logs));
         records
     }
 }
@@ -142,6 +151,7 @@ impl Membership {
 fn safeguards(
     image: &MetadataImage,
     config: &BrokerConfig,
+    step: &mut StepContext,
     epoch_of_logs: LeaderEpoch,
 ) -> Vec<MetadataRecord> {
     let level = FeatureLevel::SAFEGUARDS;
@@ -156,7 +166,7 @@ fn safeguards(
     let mut records = Vec::from_iter(raise);
 
     records.extend(fence_together(&ControllerView { image: &image, config }, &runs));
-    records.push(MetadataRecord::LeaderEpochsRaised(beyond(newest)));
+    records.push(MetadataRecord::LeaderEpochsRaised(beyond(newest, step)));
 
     // A longer retention may be among the changes that are lost.
     records.push(MetadataRecord::ConfigSet {
@@ -181,6 +191,10 @@ pub(crate) fn quorum_works(
         return;
     }
 
+    if let Some(quorum) = &mut metadata_log.quorum {
+        quorum.await_observers(Vec::new());
+    }
+
     let stage = std::mem::take(&mut metadata_log.recovery);
     if !std::mem::take(&mut metadata_log.options.recover_quorum) {
         return;
@@ -192,6 +206,11 @@ pub(crate) fn quorum_works(
     replicas.store_flag(step, StateFile::UsedRecoveryFlag, true);
 }
 
-fn beyond(epoch: LeaderEpoch) -> LeaderEpoch {
-    LeaderEpoch(epoch.0.saturating_add(SKIPPED_EPOCHS))
+fn beyond(epoch: LeaderEpoch, step: &mut StepContext) -> LeaderEpoch {
+    LeaderEpoch(epoch.0.saturating_add(epochs_to_skip(step)))
+}
+
+/// Draws the number of epochs to skip, so that two restores of one backup go on in different ones.
+fn epochs_to_skip(step: &mut StepContext) -> i32 {
+    SKIPPED_EPOCHS + (step.draw() % (9 * SKIPPED_EPOCHS) as u64) as i32
 }

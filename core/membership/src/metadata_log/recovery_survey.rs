@@ -16,6 +16,7 @@ use quipu_step::step_context::StepContext;
 
 use crate::Membership;
 use crate::metadata_log::driver::drive_quorum;
+use crate::metadata_log::newer_observers::{awaited_by_copies, observers};
 use crate::metadata_log::recovery_state::{Obstacle, Recovery, may_recover};
 use crate::metadata_log::snapshots::Kept;
 use crate::metadata_log::{recovery_decision, snapshots};
@@ -37,7 +38,7 @@ pub(crate) fn advance(
     }
     let Some(own) = describe(replicas, membership) else { return };
     let (Recovery::Surveying(survey), Some(quorum)) =
-        (&mut membership.metadata_log.recovery, &membership.metadata_log.quorum)
+        (&mut membership.metadata_log.recovery, &mut membership.metadata_log.quorum)
     else {
         return;
     };
@@ -51,12 +52,27 @@ pub(crate) fn advance(
     for node in membership.lifecycle.peers().reading(protocol) {
         send(step, node, RecoveryMessage::DescribeNode);
     }
+
+    let mut nodes: BTreeMap<BrokerId, NodeState> =
+        survey.nodes.iter().map(|(id, (_, state))| (*id, *state)).collect();
+
+    // An older release cannot answer. It objects at its handshake if it knows a newer run.
+    let peers = membership.lifecycle.peers();
+    let expected = observers(metadata, quorum.voters())
+        .filter(|id| peers.get(*id).is_none_or(|peer| peer.protocol >= protocol));
+    let awaited = awaited_by_copies(quorum.voters(), expected, &nodes);
+
+    if !awaited.is_empty() {
+        nodes.values_mut().filter(|node| node.is_copy).for_each(|node| node.votes_with = None);
+    }
+    if own.is_copy {
+        quorum.await_observers(awaited);
+    }
+
     if now < survey.until || membership.metadata_log.snapshots.on_its_way.is_some() {
         return;
     }
 
-    let nodes: BTreeMap<BrokerId, NodeState> =
-        survey.nodes.iter().map(|(id, (_, state))| (*id, *state)).collect();
     let verdict = match membership.lifecycle.peers().first_below(protocol) {
         Some(node) => Err(Obstacle::OlderRelease(node)),
         None => may_recover(metadata.me(), quorum.voters(), &nodes),
@@ -86,7 +102,7 @@ pub(crate) fn advance(
         let from = survey.fetching.get_or_insert(empty).bytes.len() as u64;
 
         send(step, *id, RecoveryMessage::FetchMetadata(from));
-    } else if let Some(epoch) = recovery_decision::decide(&mut membership.metadata_log) {
+    } else if let Some(epoch) = recovery_decision::decide(&mut membership.metadata_log, step) {
         drive_quorum(metadata, replicas, membership, step, |quorum, now, _, out| {
             quorum.stand_in(now, epoch, out)
         });

@@ -48,10 +48,14 @@ pub(crate) fn check_votes(
         why_vote_is_withheld(metadata, replicas, &membership.metadata_log)
             .map(|report| (report, CRASH_PATIENCE_MS))
     };
+    let newer_observers = || {
+        why_observers_are_awaited(metadata, &membership.metadata_log)
+            .map(|report| (report, CRASH_PATIENCE_MS))
+    };
     let absent_cluster =
         || why_no_cluster_forms(&membership.metadata_log).map(|report| (report, CRASH_PATIENCE_MS));
 
-    let found = lost_votes.or_else(withheld_vote).or_else(absent_cluster);
+    let found = lost_votes.or_else(withheld_vote).or_else(newer_observers).or_else(absent_cluster);
     let state = &mut membership.metadata_log.lost_votes;
     let Some((report, patience_ms)) = found else {
         state.since = None;
@@ -102,6 +106,23 @@ fn why_vote_is_withheld(
              metadata in a crash or a restore, so it does not vote before it has seen the logs of \
              these voters: {}. Start them. If they are gone for good, {remedy}",
             metadata.me(),
+            awaited.join(", ")
+        )
+    })
+}
+
+/// Explains which observers this voter waits for on its copy, if it does.
+fn why_observers_are_awaited(metadata: &Metadata, metadata_log: &MetadataLog) -> Option<String> {
+    let quorum = metadata_log.quorum.as_ref().filter(|quorum| !quorum.has_leader())?;
+    let awaited: Vec<String> = quorum.awaited_observers().iter().map(ToString::to_string).collect();
+    let me = metadata.me();
+
+    (!awaited.is_empty() && quorum.is_voter()).then(|| {
+        format!(
+            "the metadata quorum cannot elect a leader: broker {me} runs on a copy of its data \
+             directory, and these nodes may have newer metadata: {}. Start them. If they run, or \
+             are gone for good, start broker {me} once with --recover-quorum, while the others \
+             run. Changes that no running node has are undone, deletions too",
             awaited.join(", ")
         )
     })

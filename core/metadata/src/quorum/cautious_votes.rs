@@ -36,6 +36,19 @@ impl Quorum {
     pub fn trust_log(&mut self) {
         self.distrusted = None;
         self.forgotten = None;
+        self.awaited_observers.clear();
+        self.skipped_epochs = 0;
+    }
+
+    /// Sets the observers that may have newer metadata than all voters. While there are any, this
+    /// node neither votes nor stands for election.
+    pub fn await_observers(&mut self, observers: Vec<BrokerId>) {
+        self.awaited_observers = observers;
+    }
+
+    /// Returns those observers.
+    pub fn awaited_observers(&self) -> &[BrokerId] {
+        &self.awaited_observers
     }
 
     /// Returns the absent voters whose logs this node must see before it votes for one that is
@@ -84,6 +97,9 @@ impl Quorum {
 
     /// Returns whether a candidate with this log end has all records that this node may have lost.
     pub(super) fn covers_lost_records(&self, candidate: BrokerId, log_end: OffsetAndEpoch) -> bool {
+        if !self.awaited_observers.is_empty() {
+            return false;
+        }
         let Some(distrusted) = &self.distrusted else { return true };
 
         distrusted.allows_vote(&self.voters.others(self.config.me.id), candidate, log_end)

@@ -23,6 +23,12 @@ impl Quorum {
         self.forgotten = Some(ForgottenEpochs { asked_after, answered: BTreeSet::new() });
     }
 
+    /// Lets this node skip so many epochs if it is the first to ask for votes. A node that it does not
+    /// know may have records of the next ones, and would take the new records for its own.
+    pub fn skip_epochs(&mut self, count: i32) {
+        self.skipped_epochs = count;
+    }
+
     /// Notes an answer of another node. This node's epoch is at least that of the answer.
     pub(super) fn saw_epoch(&mut self, from: BrokerId, correlation: u64) {
         if let Some(forgotten) = &mut self.forgotten

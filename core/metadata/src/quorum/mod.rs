@@ -87,6 +87,10 @@ pub struct Quorum {
     is_leaving: bool,
     /// Whether this node does not stand for election, see [`Quorum::abstain`].
     abstains: bool,
+    /// The observers that may have newer metadata, see [`Quorum::await_observers`].
+    awaited_observers: Vec<BrokerId>,
+    /// The epochs that this node skips when it first asks for votes, see [`Quorum::skip_epochs`].
+    skipped_epochs: i32,
     /// Whether this node must not form a quorum because one exists already, see
     /// [`Quorum::know_cluster`].
     knows_cluster: bool,
@@ -122,6 +126,8 @@ impl Quorum {
             snapshot: None,
             is_leaving: false,
             abstains: false,
+            awaited_observers: Vec::new(),
+            skipped_epochs: 0,
             knows_cluster: false,
             log_changes: false,
             distrusted: None,
@@ -273,6 +279,8 @@ impl Quorum {
     /// Moves on to a later epoch, and stands for election at once.
     pub fn stand_in(&mut self, now: Instant, epoch: LeaderEpoch, out: &mut Vec<Output>) {
         self.abstains = false;
+        self.awaited_observers.clear();
+        self.skipped_epochs = 0;
         self.adopt(now, epoch, out);
         self.role = QuorumRole::Unattached { until: now, named: false };
     }
@@ -332,7 +340,7 @@ impl Quorum {
 
     /// Returns whether this node stands for election if there is no leader.
     fn may_stand(&self) -> bool {
-        (self.is_voter() || self.is_leaving) && !self.abstains
+        (self.is_voter() || self.is_leaving) && !self.abstains && self.awaited_observers.is_empty()
     }
 
     /// Returns whether this node can be elected by its own vote.
@@ -341,7 +349,7 @@ impl Quorum {
     }
 
     /// Returns whether this node is a voter.
-    fn is_voter(&self) -> bool {
+    pub fn is_voter(&self) -> bool {
         self.voters.holds(self.config.me)
     }
 

@@ -61,7 +61,8 @@ impl Quorum {
         let pre = round == Round::PreVote;
 
         if !pre {
-            let epoch = LeaderEpoch(self.election.epoch.0 + 1);
+            let skipped = std::mem::take(&mut self.skipped_epochs);
+            let epoch = LeaderEpoch(self.election.epoch.0.saturating_add(skipped + 1));
             self.elect(ElectionState { epoch, voted: Some(me), leader: None }, out);
         }
 

@@ -14,6 +14,7 @@ mod missing_vote;
 mod offline_logs;
 mod old_backup;
 mod old_copy;
+mod partial_restore;
 mod paused_majority;
 mod put_back;
 mod recovered_quorum;

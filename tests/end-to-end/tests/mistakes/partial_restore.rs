@@ -1,0 +1,95 @@
+//! The only voter is restored from a backup, and a broker without a vote is not.
+
+use std::fs;
+
+use quipu_end_to_end::kafka::until;
+use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE, copy_over};
+
+use super::damaged_tail::TOPIC;
+use super::forgetful_disks::health_says;
+use super::set_aside::{listed, produce_again};
+use super::{SHORT_RECOVERY, create, done, has, log_says, write};
+
+const VOTER: i32 = 1;
+const OBSERVER: i32 = 2;
+const BOTH: [i32; 2] = [VOTER, OBSERVER];
+
+#[test]
+fn restored_voter_waits_for_the_observer_and_its_records() {
+    let mut cluster = with_waiting_voter();
+
+    start(&mut cluster, OBSERVER, &[]);
+
+    cluster.in_sync(&BOTH);
+    has(&cluster.bootstrap(&BOTH), TOPIC, 0..20);
+}
+
+#[test]
+fn late_observer_sets_aside_the_records_that_were_given_up() {
+    let mut cluster = with_waiting_voter();
+    recover(&mut cluster);
+    elect_unclean(&cluster);
+    write(&cluster.bootstrap(&[VOTER]), TOPIC, 10..30);
+
+    start(&mut cluster, OBSERVER, &[]);
+    until("the voter has stopped", PATIENCE, || cluster.process(VOTER).ended().is_some());
+    assert!(cluster.log(VOTER).contains("Do not empty it"), "{}", cluster.log(VOTER));
+    cluster.process(VOTER).end();
+
+    start(&mut cluster, VOTER, &[]);
+    health_says(&cluster, &BOTH, "once with --recover-quorum");
+    recover(&mut cluster);
+    elect_unclean(&cluster);
+    cluster.in_sync(&BOTH);
+    has(&cluster.bootstrap(&BOTH), TOPIC, 0..30);
+
+    let files = listed(&cluster.home(OBSERVER));
+    let given_up = files
+        .iter()
+        .find(|path| path.to_string_lossy().contains(TOPIC))
+        .expect("records are set aside");
+    create(&cluster, "rescued", &BOTH);
+    produce_again(&cluster, OBSERVER, given_up, "rescued");
+    has(&cluster.bootstrap(&BOTH), "rescued", 10..20);
+}
+
+/// Returns a cluster whose voter runs on a backup with 10 records. The observer is down with 20.
+fn with_waiting_voter() -> ManualCluster {
+    let mut cluster = ManualCluster::new(2, &[SHORT_RECOVERY]);
+    BOTH.iter().for_each(|id| start(&mut cluster, *id, &[]));
+    cluster.in_sync(&BOTH);
+    create(&cluster, TOPIC, &BOTH);
+    write(&cluster.bootstrap(&BOTH), TOPIC, 0..10);
+
+    let backup = cluster.home(VOTER).with_extension("backup");
+    cluster.stop(VOTER);
+    copy_over(&cluster.home(VOTER), &backup);
+    start(&mut cluster, VOTER, &[]);
+    cluster.in_sync(&BOTH);
+    write(&cluster.bootstrap(&BOTH), TOPIC, 10..20);
+
+    BOTH.iter().for_each(|id| cluster.process(*id).kill());
+    fs::remove_dir_all(cluster.home(VOTER)).expect("a data directory can be removed");
+    fs::rename(backup, cluster.home(VOTER)).expect("a copy can be moved");
+
+    start(&mut cluster, VOTER, &[]);
+    health_says(&cluster, &[VOTER], "these nodes may have newer metadata: 2. Start them");
+    cluster
+}
+
+fn recover(cluster: &mut ManualCluster) {
+    cluster.stop(VOTER);
+    start(cluster, VOTER, &["--recover-quorum"]);
+    log_says(cluster, VOTER, "is now the only voter");
+}
+
+fn elect_unclean(cluster: &ManualCluster) {
+    health_says(cluster, &[VOTER], "elect --unclean");
+    done(cluster, &[VOTER], &["cluster", "elect", "--unclean", "--all"]);
+}
+
+fn start(cluster: &mut ManualCluster, id: i32, more: &[&str]) {
+    let voters = cluster.voters(&[VOTER]);
+
+    cluster.start(id, &[&["--voters", &voters], more].concat());
+}
