@@ -102,7 +102,8 @@ pub enum AdminError {
     #[error(
         "{address} accepts connections, but has not answered in time. A broker does that while it \
          waits for the metadata quorum, which needs a majority of the voters: start those that \
-         are down. It may also be reading its logs, or be overloaded; its own log says which"
+         are down. If all run, their logs say what they wait for. It may also be reading its logs, \
+         or be overloaded; its own log says which"
     )]
     NotServing {
         /// The address of the broker.

@@ -24,6 +24,7 @@ use crate::damage::truncation_reports;
 
 const UNLESS_LOST: &str = "They were never acknowledged with acks=all, unless the disks of other \
                            brokers have lost synced data";
+const LEFT_BEHIND: &str = "They may have been acknowledged: the leader was chosen without them";
 
 impl Replicas {
     /// Keeps the records that a truncation to `from` will remove, if they may have been acknowledged.
@@ -38,9 +39,9 @@ impl Replicas {
             return;
         };
 
-        if has_restarted_leader(metadata, log, partition.appended_at)
-            || Contents::of(partition).may_be_left_behind(metadata.image(), log)
-        {
+        if Contents::of(partition).may_be_left_behind(metadata.image(), log) {
+            self.keep_tail(step, log, from, LEFT_BEHIND);
+        } else if has_restarted_leader(metadata, log, partition.appended_at) {
             self.keep_tail(step, log, from, UNLESS_LOST);
         }
     }
@@ -85,8 +86,8 @@ impl Replicas {
         let Some(partition) = self.partitions.get(&log) else { return };
         let Some(old) = partition.copy.as_ref().and_then(LogCopy::outdated) else { return };
 
-        let has_expired = old.end() <= partition.log.start()
-            && !Contents::of(partition).may_be_left_behind(metadata.image(), log);
+        let is_left_behind = Contents::of(partition).may_be_left_behind(metadata.image(), log);
+        let has_expired = old.end() <= partition.log.start() && !is_left_behind;
         let from = divergence::common_end(old, &partition.log).unwrap_or(old.start());
         let to = old.end();
         if has_expired || from >= to {
@@ -95,6 +96,8 @@ impl Replicas {
 
         let meaning = if from < old.high_watermark() {
             "Some were committed, so the leader may have lost them"
+        } else if is_left_behind {
+            LEFT_BEHIND
         } else {
             UNLESS_LOST
         };
