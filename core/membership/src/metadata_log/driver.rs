@@ -165,9 +165,8 @@ fn snapshot_stored(
 
         membership.metadata_log.snapshots.taken = Some((kept, image)).filter(|_| done);
         let recovers = done && recovery_decision::awaits_snapshot(&membership.metadata_log, of);
-        let epoch = recovers
-            .then(|| recovery_decision::decide(&mut membership.metadata_log, step))
-            .flatten();
+        let epoch =
+            recovers.then(|| recovery_decision::decide(&mut membership.metadata_log)).flatten();
         drive_quorum(metadata, replicas, membership, step, |quorum, now, log, out| match epoch {
             Some(epoch) => {
                 out.push(Output::BeginAt(of));

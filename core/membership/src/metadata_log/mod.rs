@@ -13,6 +13,7 @@ pub(crate) mod recovery_decision;
 pub(crate) mod recovery_state;
 pub(crate) mod recovery_survey;
 pub(crate) mod replay;
+pub(crate) mod skipped_epochs;
 pub(crate) mod snapshots;
 pub(crate) mod start_options;
 pub(crate) mod vote_checks;
@@ -23,6 +24,7 @@ use quipu_protocol::ids::{BrokerId, LeaderEpoch};
 use quipu_storage::ops::{BothSlotsDamaged, Recovered, StateFile};
 
 use crate::metadata_log::recovery_state::Recovery;
+use crate::metadata_log::skipped_epochs::Skip;
 use crate::metadata_log::snapshots::{Kept, Snapshots};
 use crate::metadata_log::start_options::StartOptions;
 use crate::metadata_log::vote_checks::LostVotes;
@@ -40,6 +42,7 @@ pub(crate) struct MetadataLog {
     pub(crate) options: StartOptions,
     /// The newest epoch in the log or its snapshot when this run began.
     pub(crate) epoch_at_start: LeaderEpoch,
+    pub(crate) skip: Skip,
     pub(crate) recovery: Recovery,
     /// True if `--recover-quorum` had its turn in an earlier start, and every start since had the flag.
     pub(crate) has_used_recovery_flag: bool,
@@ -59,6 +62,7 @@ impl MetadataLog {
             election_kept: found.election,
             options: StartOptions::default(),
             epoch_at_start: LeaderEpoch::default(),
+            skip: Skip::default(),
             recovery: Recovery::Unneeded,
             has_used_recovery_flag: found.state_files.contains_key(&StateFile::UsedRecoveryFlag)
                 && !found.is_copy,

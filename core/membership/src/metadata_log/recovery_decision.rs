@@ -20,10 +20,8 @@ use crate::Membership;
 use crate::metadata_log::MetadataLog;
 use crate::metadata_log::newer_observers::observers;
 use crate::metadata_log::recovery_state::{Recovery, Survey};
+use crate::metadata_log::skipped_epochs::{Skip, newest_leader_epoch};
 
-/// The fewest epochs that are skipped beyond the newest known one, of the quorum and of partitions.
-/// Absent nodes may have gone further, and would take new records for their own in the same epoch.
-const SKIPPED_EPOCHS: i32 = 10_000;
 /// The producer ids that a recovery skips. Lost metadata may have given them out, and the batches of
 /// a second producer with such an id would pass for duplicates. Ids also grow with the clock, but
 /// that may be wrong.
@@ -63,8 +61,11 @@ pub(crate) fn begin(
     let wait = metadata.config().cluster.recovery_wait;
     let has_other_nodes = metadata.draft().brokers().keys().any(|id| *id != metadata.me());
 
+    let written = replicas.metadata_log().segments().max_timestamp();
+    metadata_log.skip = Skip::between(written, step.now.wall);
+
     if replicas.found().is_copy() && !metadata.is_alone() {
-        quorum.skip_epochs(epochs_to_skip(step));
+        quorum.skip_to(metadata_log.skip.beyond(metadata_log.epoch_at_start));
         quorum.await_observers(observers(metadata, quorum.voters()).collect());
     }
 
@@ -98,10 +99,7 @@ pub(crate) fn awaits_snapshot(metadata_log: &MetadataLog, of: OffsetAndEpoch) ->
 }
 
 /// Makes this node the only voter. Returns the epoch in which it is to stand for election.
-pub(crate) fn decide(
-    metadata_log: &mut MetadataLog,
-    step: &mut StepContext,
-) -> Option<LeaderEpoch> {
+pub(crate) fn decide(metadata_log: &mut MetadataLog) -> Option<LeaderEpoch> {
     let Recovery::Surveying(survey) = &metadata_log.recovery else { return None };
     let nodes = || survey.nodes.values().map(|(_, node)| node);
 
@@ -109,7 +107,7 @@ pub(crate) fn decide(
     let of_logs =
         nodes().map(|node| node.newest_leader_epoch).filter(|it| *it < MAX_LEADER_EPOCH).max();
     metadata_log.recovery = Recovery::Decided(of_logs.unwrap_or_default());
-    Some(beyond(epoch, step))
+    Some(metadata_log.skip.beyond(epoch))
 }
 
 impl Membership {
@@ -141,7 +139,8 @@ impl Membership {
             },
         ];
 
-        records.extend(safeguards(image, metadata.config(), step, of_logs));
+        let first_epoch = self.metadata_log.skip.beyond(newest_leader_epoch(image).max(of_logs));
+        records.extend(safeguards(image, metadata.config(), first_epoch));
         records
     }
 }
@@ -151,8 +150,7 @@ impl Membership {
 fn safeguards(
     image: &MetadataImage,
     config: &BrokerConfig,
-    step: &mut StepContext,
-    epoch_of_logs: LeaderEpoch,
+    first_epoch: LeaderEpoch,
 ) -> Vec<MetadataRecord> {
     let level = FeatureLevel::SAFEGUARDS;
     let raise = (image.level() < level).then_some(MetadataRecord::FeatureLevelRaised { level });
@@ -161,12 +159,10 @@ fn safeguards(
     raise.iter().for_each(|record| image.apply(record));
 
     let runs: Vec<_> = image.brokers().iter().map(|(id, it)| (*id, it.incarnation)).collect();
-    let epochs = image.partitions().map(|(.., state)| state.leader_epoch);
-    let newest = epochs.fold(epoch_of_logs.max(image.safeguards().first_leader_epoch()), Ord::max);
     let mut records = Vec::from_iter(raise);
 
     records.extend(fence_together(&ControllerView { image: &image, config }, &runs));
-    records.push(MetadataRecord::LeaderEpochsRaised(beyond(newest, step)));
+    records.push(MetadataRecord::LeaderEpochsRaised(first_epoch));
 
     // A longer retention may be among the changes that are lost.
     records.push(MetadataRecord::ConfigSet {
@@ -204,13 +200,4 @@ pub(crate) fn quorum_works(
         step.warn("--recover-quorum has no effect, because the quorum works: remove the flag");
     }
     replicas.store_flag(step, StateFile::UsedRecoveryFlag, true);
-}
-
-fn beyond(epoch: LeaderEpoch, step: &mut StepContext) -> LeaderEpoch {
-    LeaderEpoch(epoch.0.saturating_add(epochs_to_skip(step)))
-}
-
-/// Draws the number of epochs to skip, so that two restores of one backup go on in different ones.
-fn epochs_to_skip(step: &mut StepContext) -> i32 {
-    SKIPPED_EPOCHS + (step.draw() % (9 * SKIPPED_EPOCHS) as u64) as i32
 }

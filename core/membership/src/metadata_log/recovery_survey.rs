@@ -102,7 +102,7 @@ pub(crate) fn advance(
         let from = survey.fetching.get_or_insert(empty).bytes.len() as u64;
 
         send(step, *id, RecoveryMessage::FetchMetadata(from));
-    } else if let Some(epoch) = recovery_decision::decide(&mut membership.metadata_log, step) {
+    } else if let Some(epoch) = recovery_decision::decide(&mut membership.metadata_log) {
         drive_quorum(metadata, replicas, membership, step, |quorum, now, _, out| {
             quorum.stand_in(now, epoch, out)
         });

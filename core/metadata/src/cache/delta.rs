@@ -199,6 +199,7 @@ impl Metadata {
             | MetadataRecord::VoterAllowed { .. }
             | MetadataRecord::DirectoryMarked { .. }
             | MetadataRecord::LeaderDoubted(_)
+            | MetadataRecord::LeaderEpochsSkipped(_)
             | MetadataRecord::Security(_)
             | MetadataRecord::LeaseGranted { .. }
             | MetadataRecord::GroupConfigured { .. }

@@ -140,6 +140,7 @@ impl MetadataImage {
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::LeaseGranted { .. } => {}
             MetadataRecord::LeaderEpochsRaised(epoch) => self.raise_leader_epochs(*epoch),
+            MetadataRecord::LeaderEpochsSkipped(epoch) => self.safeguards.skipped_to = *epoch,
             MetadataRecord::LeaderDoubted(log) => {
                 if let Some(epoch) = self.partition(*log).map(|state| state.leader_epoch) {
                     self.safeguards.doubted_leaders.insert(*log, epoch);
@@ -170,7 +171,7 @@ impl MetadataImage {
     /// those are single brokers of the first version.
     fn new_partitions(&self, replicas: &[Vec<BrokerId>]) -> Vec<PartitionState> {
         let awake = |broker| self.brokers.get(&broker).is_none_or(Registration::is_active);
-        let leader_epoch = self.safeguards.first_leader_epoch;
+        let leader_epoch = self.safeguards.lowest_new_epoch();
         replicas
             .iter()
             .map(|r| PartitionState { leader_epoch, ..PartitionState::new(r, awake) })
@@ -212,10 +213,16 @@ impl MetadataImage {
     }
 
     fn partition_changed(&mut self, log: LogId, change: &PartitionChange) {
+        let lowest_epoch = self.safeguards.lowest_new_epoch();
         let Some(state) = self.partition_mut(log.topic, log.partition) else { return };
         let unclean = state.is_unclean(change);
         let before = state.clone();
         state.apply(change);
+
+        // Without a leader, the epoch stays next to the last leader's, which a comparison looks for.
+        if change.leader.flatten().is_some() {
+            state.leader_epoch = state.leader_epoch.max(lowest_epoch);
+        }
 
         let after = state.clone();
         if !after.is_reassigning() {

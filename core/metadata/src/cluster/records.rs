@@ -230,6 +230,9 @@ pub enum MetadataRecord {
     /// A restored cluster has as many replicas of a topic as its original had, or without a topic as
     /// many voters.
     Regrown(Option<TopicId>),
+    /// The cluster goes on with copies of its directories. Every leader from now on has at least this
+    /// leader epoch, which no other history of those directories has used.
+    LeaderEpochsSkipped(LeaderEpoch),
 }
 
 impl From<BalancerRecord> for MetadataRecord {

@@ -27,6 +27,8 @@ pub struct Safeguards {
     once_in_sync: BTreeMap<LogId, BTreeSet<BrokerId>>,
     /// What a restored cluster has yet to get back.
     pub regrowth: Regrowth,
+    /// The lowest epoch of a new leader since the cluster last went on with copies, or 0.
+    pub(super) skipped_to: LeaderEpoch,
 }
 
 impl Safeguards {
@@ -70,5 +72,10 @@ impl Safeguards {
     /// Returns the lowest leader epoch since the quorum was last recovered, or 0.
     pub fn first_leader_epoch(&self) -> LeaderEpoch {
         self.first_leader_epoch
+    }
+
+    /// Returns the lowest epoch that a new leader or a new partition gets.
+    pub fn lowest_new_epoch(&self) -> LeaderEpoch {
+        self.first_leader_epoch.max(self.skipped_to)
     }
 }

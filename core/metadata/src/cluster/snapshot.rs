@@ -395,6 +395,7 @@ mod tests {
         let records = [
             MetadataRecord::SettingsReported(BrokerId(2), Some(settings.into())),
             MetadataRecord::LeaderEpochsRaised(LeaderEpoch(9)),
+            MetadataRecord::LeaderEpochsSkipped(LeaderEpoch(11)),
             MetadataRecord::LeaderDoubted(quipu_protocol::ids::LogId::METADATA),
         ];
 

@@ -37,7 +37,7 @@ impl Quorum {
         self.distrusted = None;
         self.forgotten = None;
         self.awaited_observers.clear();
-        self.skipped_epochs = 0;
+        self.lowest_epoch = LeaderEpoch::default();
     }
 
     /// Sets the observers that may have newer metadata than all voters. While there are any, this

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use quipu_log::log::Log;
-use quipu_protocol::ids::{BrokerId, Offset};
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
 use crate::quorum::messages::{Fetch, QuorumRequest};
 use crate::quorum::outputs::Output;
@@ -23,10 +23,10 @@ impl Quorum {
         self.forgotten = Some(ForgottenEpochs { asked_after, answered: BTreeSet::new() });
     }
 
-    /// Lets this node skip so many epochs if it is the first to ask for votes. A node that it does not
-    /// know may have records of the next ones, and would take the new records for its own.
-    pub fn skip_epochs(&mut self, count: i32) {
-        self.skipped_epochs = count;
+    /// Lets this node ask for votes only in this epoch or a later one. A node that it does not know
+    /// may have records of the earlier ones, and would take the new records for its own.
+    pub fn skip_to(&mut self, epoch: LeaderEpoch) {
+        self.lowest_epoch = epoch;
     }
 
     /// Notes an answer of another node. This node's epoch is at least that of the answer.

@@ -89,8 +89,8 @@ pub struct Quorum {
     abstains: bool,
     /// The observers that may have newer metadata, see [`Quorum::await_observers`].
     awaited_observers: Vec<BrokerId>,
-    /// The epochs that this node skips when it first asks for votes, see [`Quorum::skip_epochs`].
-    skipped_epochs: i32,
+    /// The lowest epoch in which this node asks for votes, see [`Quorum::skip_to`].
+    lowest_epoch: LeaderEpoch,
     /// Whether this node must not form a quorum because one exists already, see
     /// [`Quorum::know_cluster`].
     knows_cluster: bool,
@@ -127,7 +127,7 @@ impl Quorum {
             is_leaving: false,
             abstains: false,
             awaited_observers: Vec::new(),
-            skipped_epochs: 0,
+            lowest_epoch: LeaderEpoch::default(),
             knows_cluster: false,
             log_changes: false,
             distrusted: None,
@@ -280,7 +280,6 @@ impl Quorum {
     pub fn stand_in(&mut self, now: Instant, epoch: LeaderEpoch, out: &mut Vec<Output>) {
         self.abstains = false;
         self.awaited_observers.clear();
-        self.skipped_epochs = 0;
         self.adopt(now, epoch, out);
         self.role = QuorumRole::Unattached { until: now, named: false };
     }

@@ -40,10 +40,14 @@ impl Quorum {
     pub(super) fn stand(&mut self, now: Instant, log: &Log, out: &mut Vec<Output>) {
         self.attempts = self.attempts.saturating_add(1);
         if self.may_stand() && !self.must_not_form() {
-            // The previous leader may still be alive. If it answers, this node follows it again.
-            if let Some(leader) = self.election.leader.filter(|leader| *leader != self.config.me.id)
-            {
-                self.ask(leader, QuorumRequest::Fetch(self.fetch(log)), out);
+            // The previous leader may still be alive, and configured nodes may have become the voters
+            // while this one was away. If one of them names a leader, this node follows it.
+            let voters = self.voters.ids();
+            let listed = self.config.listed.iter().copied().filter(|id| !voters.contains(id));
+            let asked: BTreeSet<BrokerId> =
+                listed.chain(self.election.leader).filter(|id| *id != self.config.me.id).collect();
+            for node in asked {
+                self.ask(node, QuorumRequest::Fetch(self.fetch(log)), out);
             }
 
             let named = matches!(self.role, QuorumRole::Unattached { named: true, .. });
@@ -61,8 +65,7 @@ impl Quorum {
         let pre = round == Round::PreVote;
 
         if !pre {
-            let skipped = std::mem::take(&mut self.skipped_epochs);
-            let epoch = LeaderEpoch(self.election.epoch.0.saturating_add(skipped + 1));
+            let epoch = LeaderEpoch(self.election.epoch.0 + 1).max(self.lowest_epoch);
             self.elect(ElectionState { epoch, voted: Some(me), leader: None }, out);
         }
 

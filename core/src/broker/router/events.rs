@@ -148,7 +148,8 @@ impl Router {
         let formed = forms.map(|voters| MetadataRecord::QuorumFormed { cluster_id, voters });
         let recovered = membership.recovery_records(metadata, step);
         let is_recovery = !recovered.is_empty();
-        let records = formed.into_iter().chain(recovered).collect();
+        let skipped = if is_recovery { None } else { membership.skip_on_copy(metadata, replicas) };
+        let records = formed.into_iter().chain(recovered).chain(skipped).collect();
 
         controller.take_office(
             metadata,

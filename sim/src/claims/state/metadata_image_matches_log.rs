@@ -54,7 +54,7 @@ struct Fold {
     away: BTreeSet<i32>,
     configs: BTreeMap<ConfigOwner, BTreeMap<String, String>>,
     next_producer_id: i64,
-    /// The leader epoch of new partitions.
+    /// The leader epoch of new partitions, and the lowest one of a new leader.
     first_epoch: i32,
     credentials: BTreeMap<(String, Scram), Credential>,
     quotas: BTreeMap<(QuotaType, Entity), Rate>,
@@ -271,6 +271,7 @@ impl Fold {
             MetadataRecord::Security(SecurityRecord::QuotaSet(entity, kind, rate)) => {
                 set(&mut self.quotas, (kind, entity), rate)
             }
+            MetadataRecord::LeaderEpochsSkipped(to) => self.first_epoch = to.0,
             MetadataRecord::LeaderEpochsRaised(to) => {
                 self.first_epoch = to.0;
 
@@ -322,7 +323,8 @@ impl Fold {
                     .get_mut(&topic)
                     .and_then(|t| t.partitions.get_mut(partition as usize));
                 if let (Some(state), Some(leader)) = (known, change.leader) {
-                    *state = (leader.map_or(-1, |l| l.0), state.1 + 1);
+                    let lowest = if leader.is_some() { self.first_epoch } else { 0 };
+                    *state = (leader.map_or(-1, |l| l.0), lowest.max(state.1 + 1));
                 }
             }
             // Other records change nothing that is compared here.
@@ -363,7 +365,7 @@ fn of_image(image: &MetadataImage, expected: &Fold) -> Fold {
         away: image.brokers().iter().filter(|(_, r)| !r.is_active()).map(|(id, _)| id.0).collect(),
         incarnations,
         next_producer_id: image.next_producer_id(),
-        first_epoch: image.safeguards().first_leader_epoch().0,
+        first_epoch: image.safeguards().lowest_new_epoch().0,
         credentials: image.security().credentials.clone(),
         quotas: quotas.collect(),
     }

@@ -1,6 +1,7 @@
-//! The only voter is restored from a backup, and a broker without a vote is not.
+//! The only voter is restored from a backup, while other nodes may have what came after it.
 
 use std::fs;
+use std::time::Duration;
 
 use quipu_end_to_end::kafka::until;
 use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE, copy_over};
@@ -53,6 +54,33 @@ fn late_observer_sets_aside_the_records_that_were_given_up() {
     has(&cluster.bootstrap(&BOTH), "rescued", 10..20);
 }
 
+#[test]
+fn later_restore_of_a_backup_has_later_leader_epochs() {
+    let mut cluster = ManualCluster::new(1, &[]);
+    start(&mut cluster, VOTER, &[]);
+    cluster.in_sync(&[VOTER]);
+    create(&cluster, TOPIC, &[VOTER]);
+    write(&cluster.bootstrap(&[VOTER]), TOPIC, 0..10);
+    let backup = cluster.home(VOTER).with_extension("backup");
+    cluster.stop(VOTER);
+    copy_over(&cluster.home(VOTER), &backup);
+
+    let [first, second] = [(); 2].map(|()| {
+        fs::remove_dir_all(cluster.home(VOTER)).expect("a data directory can be removed");
+        copy_over(&backup, &cluster.home(VOTER));
+        start(&mut cluster, VOTER, &[]);
+        write(&cluster.bootstrap(&[VOTER]), TOPIC, 10..20);
+        let epoch = leader_epoch(&cluster);
+        cluster.stop(VOTER);
+
+        // The epochs depend on the time of the start.
+        std::thread::sleep(Duration::from_secs(1));
+        epoch
+    });
+
+    assert!(10_000 < first && first < second, "{first} and {second}");
+}
+
 /// Returns a cluster whose voter runs on a backup with 10 records. The observer is down with 20.
 fn with_waiting_voter() -> ManualCluster {
     let mut cluster = ManualCluster::new(2, &[SHORT_RECOVERY]);
@@ -81,6 +109,14 @@ fn recover(cluster: &mut ManualCluster) {
     cluster.stop(VOTER);
     start(cluster, VOTER, &["--recover-quorum"]);
     log_says(cluster, VOTER, "is now the only voter");
+}
+
+fn leader_epoch(cluster: &ManualCluster) -> i32 {
+    let told = cluster.quipu(&[VOTER], &["topic", "describe", TOPIC]);
+    let mut rows = told.text.lines().skip_while(|line| !line.starts_with("PARTITION"));
+    let epoch = rows.nth(1).and_then(|row| row.split_whitespace().nth(2)?.parse().ok());
+
+    epoch.unwrap_or_else(|| panic!("no leader epoch: {told:?}"))
 }
 
 fn elect_unclean(cluster: &ManualCluster) {
