@@ -141,11 +141,7 @@ impl MetadataImage {
             MetadataRecord::LeaseGranted { .. } => {}
             MetadataRecord::LeaderEpochsRaised(epoch) => self.raise_leader_epochs(*epoch),
             MetadataRecord::LeaderEpochsSkipped(epoch) => self.safeguards.skipped_to = *epoch,
-            MetadataRecord::LeaderDoubted(log) => {
-                if let Some(epoch) = self.partition(*log).map(|state| state.leader_epoch) {
-                    self.safeguards.doubted_leaders.insert(*log, epoch);
-                }
-            }
+            MetadataRecord::LeaderDoubted(log) => self.leader_doubted(*log),
             MetadataRecord::SettingsReported(broker, settings) => {
                 self.safeguards.settings.set(*broker, settings.as_deref())
             }
@@ -184,6 +180,12 @@ impl MetadataImage {
         for partition in self.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
             partition.leader_epoch = epoch;
             partition.partition_epoch += 1;
+        }
+    }
+
+    fn leader_doubted(&mut self, log: LogId) {
+        if let Some(epoch) = self.partition(log).map(|state| state.leader_epoch) {
+            self.safeguards.doubted_leaders.insert(log, epoch);
         }
     }
 

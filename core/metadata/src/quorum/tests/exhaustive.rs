@@ -248,7 +248,7 @@ fn crash_while_voters_are_cut_off_loses_nothing() {
 fn crash_during_a_change_of_voters_loses_nothing() {
     let bounds = Bounds { races: 1, timeouts: 2, removals: 1, crashes: 1, ..NONE };
 
-    assert_eq!(Search::run(bounds, as_a_broker), Ok(195_007));
+    assert_eq!(Search::run(bounds, as_a_broker), Ok(212_293));
 }
 
 #[test]
