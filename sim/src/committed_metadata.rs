@@ -40,6 +40,8 @@ pub struct CommittedMetadata {
     pub(crate) has_silent_copy: bool,
     /// The broker on which an operator recovers the quorum.
     pub(crate) recovering: Option<usize>,
+    /// The brokers that were started on copies. These may recover the quorum without an operator.
+    pub(crate) copies: BTreeSet<usize>,
     /// The batches that a broker with a damaged disk reports as committed, each with its epoch. A
     /// majority may have them, though not on undamaged disks.
     alleged: Vec<(Written, i32)>,

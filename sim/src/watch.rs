@@ -377,7 +377,7 @@ impl Watch {
                 self.metadata.cut(scene.server, log, to.0);
             }
             (Effect::Store { op: StoreOp::Snapshot { at, epoch, .. }, .. }, _)
-                if self.metadata.recovering == Some(scene.server) && at.0 > self.metadata.end() =>
+                if self.is_recovering(scene) && at.0 > self.metadata.end() =>
             {
                 // A recovery takes the whole log of another node, also what was not committed yet.
                 let mut logs =
@@ -404,6 +404,14 @@ impl Watch {
             }
             _ => {}
         }
+    }
+
+    /// Returns whether a broker is told to recover the quorum, or runs on a copy and has no leader.
+    fn is_recovering(&self, scene: &Scene<'_>) -> bool {
+        let has_leader = scene.broker.quorum().is_some_and(|quorum| quorum.leader.is_some());
+
+        self.metadata.recovering == Some(scene.server)
+            || self.metadata.copies.contains(&scene.server) && !has_leader
     }
 
     /// Checks the claims against a response just before a broker sends it, with all its records.

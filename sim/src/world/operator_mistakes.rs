@@ -114,7 +114,10 @@ impl World {
     }
 
     fn make_copy(&mut self, server: usize, kind: CopyKind) {
-        self.servers[server].was_copied |= kind != CopyKind::Snapshot;
+        if kind != CopyKind::Snapshot {
+            self.servers[server].was_copied = true;
+            self.watch.metadata.copies.insert(server);
+        }
 
         match kind {
             CopyKind::Snapshot => {}
