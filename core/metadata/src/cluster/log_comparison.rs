@@ -186,9 +186,8 @@ impl<'a> Comparison<'a> {
     pub fn verdict_after_recovery(&self) -> Verdict {
         let is_copy = |(_, report): &Reported<'_>| report.condition == Condition::Copied;
         let has_original = self.candidates().any(|it| !is_copy(&it));
-        let Some(best) =
-            self.newest().filter(|_| has_original || self.usable().any(|it| is_copy(&it)))
-        else {
+        let newest = self.newest().filter(|_| has_original || self.usable().any(|it| is_copy(&it)));
+        let Some(best) = newest.or_else(|| self.first_of_equal_copies()) else {
             return Verdict::Nobody;
         };
 
@@ -200,6 +199,18 @@ impl<'a> Comparison<'a> {
             witnesses: Vec::from_iter(has_original.then_some(Witness::Accepted)),
             shows_loss: self.lacks_committed(best),
         })
+    }
+
+    /// Returns the first replica, if all are copies with the same records. They all count as given
+    /// up if nothing was written since an unclean election.
+    fn first_of_equal_copies(&self) -> Option<BrokerId> {
+        let (broker, first) = self.reports_of(&self.state.replicas).next()?;
+        let is_equal = |other: &&LogReport| {
+            other.condition == Condition::Copied
+                && (other.last_epoch(), other.end) == (first.last_epoch(), first.end)
+        };
+
+        self.reports.values().all(is_equal).then_some(broker)
     }
 
     /// Returns the replica with the last leader epoch, and then the greatest end offset.

@@ -275,3 +275,16 @@ fn unclean_election_chooses_the_newest_log() {
 
     assert_eq!(comparison(&state, &reports).least_loss(), Some(BrokerId(3)));
 }
+
+#[test]
+fn equal_copies_lead_although_nothing_followed_an_unclean_election() {
+    let state = leaderless(&[]);
+    let with = |third| {
+        let reports = [(1, plain(Copied, 6)), (2, plain(Copied, 6)), (3, third)];
+        Comparison { unclean_epoch: Some(LeaderEpoch(2)), ..comparison(&state, &reports) }
+            .verdict_after_recovery()
+    };
+
+    assert_eq!(with(plain(Copied, 6)), elect(1));
+    assert_eq!(with(plain(Copied, 8)), Verdict::Nobody);
+}
