@@ -84,7 +84,7 @@ impl Stage {
     }
 
     /// Sends a request of a transactional producer. With `times=N`, it is sent N times, and only
-    /// the last one is printed.
+    /// the last one is printed. With `version=N`, it is sent in that version.
     fn transaction(&mut self, arguments: &Arguments<'_>) {
         let before = arguments.number("times", 1) - 1;
         for time in 0..before {
@@ -103,7 +103,10 @@ impl Stage {
             let request = quipu_core::broker::interface::Request::Api(request);
             return self.ask(request, ApiKey::TxnOffsetCommit, 5);
         }
-        self.call(request);
+
+        let key = request.key();
+        let version = arguments.number("version", *key.advertised().end());
+        self.ask(quipu_core::broker::interface::Request::Api(request), key, version);
     }
 
     fn end(&mut self, power: bool) {

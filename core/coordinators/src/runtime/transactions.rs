@@ -69,7 +69,11 @@ impl Coordinators {
         let now = node.step.now;
         let topics = Topics(node.metadata.image());
         match request {
-            Request::InitProducerId(r) => transactions.init_producer_id(now, to, version_flags, r),
+            Request::InitProducerId(r) => {
+                let safeguards = node.metadata.image().safeguards();
+                transactions.trust_producer_ids(safeguards.first_trusted_producer_id());
+                transactions.init_producer_id(now, to, version_flags, r)
+            }
             Request::AddPartitionsToTxn(r) => {
                 transactions.add_partitions_to_txn(now, to, version_flags, r, &topics)
             }

@@ -1,5 +1,6 @@
 //! The settings of the transaction coordinator, with Kafka's defaults.
 
+use quipu_protocol::ids::ProducerId;
 use quipu_protocol::record::check::DEFAULT_MAX_MESSAGE_BYTES;
 
 /// The most bytes that a batch with one record needs besides the key and the value.
@@ -33,6 +34,8 @@ pub struct TransactionConfig {
     pub max_waiting: usize,
     /// Whether this broker's wall clock agrees with the others. If not, no id expires.
     pub clock_is_trusted: bool,
+    /// A new producer does not continue with a producer id below this one.
+    pub first_trusted_producer_id: ProducerId,
 }
 
 impl TransactionConfig {
@@ -54,6 +57,7 @@ impl Default for TransactionConfig {
             max_ids_per_shard: 100_000,
             max_waiting: 10_000,
             clock_is_trusted: true,
+            first_trusted_producer_id: ProducerId(0),
         }
     }
 }

@@ -61,6 +61,11 @@ impl Transactions {
         self.config.clock_is_trusted = is_trusted;
     }
 
+    /// Sets the lowest producer id with which a new producer may continue.
+    pub fn trust_producer_ids(&mut self, from: ProducerId) {
+        self.config.first_trusted_producer_id = from;
+    }
+
     /// Sets `max.message.bytes` of `__transaction_state`, which limits the size of a record and can
     /// be altered at any time.
     pub fn limit_records(&mut self, max_message_bytes: usize) {

@@ -63,7 +63,8 @@ impl ShardContext<'_> {
             return Some(init_failed(ErrorCode::COORDINATOR_NOT_AVAILABLE));
         }
 
-        match decide(known, sender, given, request.transaction_timeout_ms, self.now.wall) {
+        let trusted = self.config.first_trusted_producer_id;
+        match decide(known, sender, given, trusted, request.transaction_timeout_ms, self.now.wall) {
             Ok(InitAction::Store(next)) => {
                 self.store(&id, &next);
                 let Producer { id: producer_id, epoch: producer_epoch } = next.producer;
@@ -86,10 +87,15 @@ impl ShardContext<'_> {
 /// Decides the action. `sender` is the producer id and epoch that a producer wants to continue from
 /// (KIP-360). The epoch is checked before the state, so a fenced producer cannot abort the
 /// transaction of its successor.
+///
+/// A new producer gets a new id if the known one is below `trusted`. A partition may have the next
+/// epoch of that id already. It would take new batches for duplicates, and the next commit would
+/// include a transaction that the coordinator does not know.
 fn decide(
     known: Option<&Transaction>,
     sender: Option<Producer>,
     given: Option<ProducerId>,
+    trusted: ProducerId,
     timeout_ms: i32,
     now: Timestamp,
 ) -> Result<InitAction, ErrorCode> {
@@ -105,6 +111,7 @@ fn decide(
     }
 
     let exhausted = known.producer.is_exhausted();
+    let is_doubted = sender.is_none() && known.producer.id < trusted;
     match known.status {
         Status::Prepared(_) => Err(ErrorCode::CONCURRENT_TRANSACTIONS),
         Status::Ongoing if sender.is_none() => Ok(InitAction::Abort(EndedBy::Coordinator, None)),
@@ -115,7 +122,7 @@ fn decide(
         Status::Empty | Status::Complete(_) => {
             let next = if retries && !known.lacks_owner() {
                 Some(known.producer)
-            } else if exhausted {
+            } else if exhausted || is_doubted {
                 rotated
             } else {
                 Some(known.producer.bumped())

@@ -2,6 +2,7 @@
 //! the same records give the same bytes on every broker.
 
 mod broker_records;
+mod recovery_records;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -140,7 +141,7 @@ impl MetadataImage {
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::LeaseGranted { .. } => {}
             MetadataRecord::LeaderEpochsRaised(epoch) => self.raise_leader_epochs(*epoch),
-            MetadataRecord::LeaderEpochsSkipped(epoch) => self.safeguards.skipped_to = *epoch,
+            MetadataRecord::LeaderEpochsSkipped(epoch) => self.skip_leader_epochs(*epoch),
             MetadataRecord::LeaderDoubted(log) => self.leader_doubted(*log),
             MetadataRecord::SettingsReported(broker, settings) => {
                 self.safeguards.settings.set(*broker, settings.as_deref())
@@ -172,21 +173,6 @@ impl MetadataImage {
             .iter()
             .map(|r| PartitionState { leader_epoch, ..PartitionState::new(r, awake) })
             .collect()
-    }
-
-    fn raise_leader_epochs(&mut self, epoch: LeaderEpoch) {
-        self.safeguards.first_leader_epoch = epoch;
-
-        for partition in self.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
-            partition.leader_epoch = epoch;
-            partition.partition_epoch += 1;
-        }
-    }
-
-    fn leader_doubted(&mut self, log: LogId) {
-        if let Some(epoch) = self.partition(log).map(|state| state.leader_epoch) {
-            self.safeguards.doubted_leaders.insert(log, epoch);
-        }
     }
 
     fn topic_created(&mut self, topic: Topic) {
@@ -240,6 +226,9 @@ impl MetadataImage {
         }
         if self.level >= FeatureLevel::SAFEGUARDS {
             self.safeguards.partition_changed(log, &after);
+            if unclean {
+                self.may_have_lost_records(log);
+            }
         }
     }
 
@@ -453,6 +442,7 @@ fn replace_configs(all: &mut Arc<BTreeMap<String, Configs>>, name: &str, configs
 mod tests {
     use super::*;
     use crate::cluster::registered_broker::{MAX_RUNS, PeerAddress};
+    use crate::cluster::topic_names::TRANSACTION_STATE;
     use quipu_protocol::ids::Offset;
 
     fn created(id: u8, name: &str) -> MetadataRecord {
@@ -463,6 +453,24 @@ mod tests {
             replicas,
             configs: Configs::new(),
         }
+    }
+
+    #[test]
+    fn producer_ids_are_doubted_when_their_coordinators_may_have_lost_records() {
+        let doubted =
+            |id| MetadataRecord::LeaderDoubted(LogId { topic: TopicId([id; 16]), partition: 0 });
+        let first_trusted_after = |record| {
+            let mut image = MetadataImage { next_producer_id: 1000, ..Default::default() };
+            [created(1, "a"), created(2, TRANSACTION_STATE), record]
+                .iter()
+                .for_each(|record| image.apply(record));
+            image.safeguards().first_trusted_producer_id().0
+        };
+
+        assert_eq!(first_trusted_after(doubted(1)), 0);
+        assert_eq!(first_trusted_after(doubted(2)), 1000);
+        assert_eq!(first_trusted_after(MetadataRecord::LeaderEpochsRaised(LeaderEpoch(9))), 1000);
+        assert_eq!(first_trusted_after(MetadataRecord::LeaderEpochsSkipped(LeaderEpoch(9))), 1000);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, TopicId};
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, ProducerId, TopicId};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::cluster_settings::ClusterSettings;
@@ -29,6 +29,8 @@ pub struct Safeguards {
     pub regrowth: Regrowth,
     /// The lowest epoch of a new leader since the cluster last went on with copies, or 0.
     pub(super) skipped_to: LeaderEpoch,
+    /// The next producer id when the transaction coordinators last may have lost records, or 0.
+    pub(super) doubted_producers_end: i64,
 }
 
 impl Safeguards {
@@ -72,6 +74,12 @@ impl Safeguards {
     /// Returns the lowest leader epoch since the quorum was last recovered, or 0.
     pub fn first_leader_epoch(&self) -> LeaderEpoch {
         self.first_leader_epoch
+    }
+
+    /// Returns the lowest producer id whose epochs its coordinator is sure to know. A partition may
+    /// have newer epochs and open transactions of a lower one.
+    pub fn first_trusted_producer_id(&self) -> ProducerId {
+        ProducerId(self.doubted_producers_end)
     }
 
     /// Returns the lowest epoch that a new leader or a new partition gets.

@@ -149,12 +149,25 @@ fn known_already(
         other => other,
     };
 
+    let last_marker = partition.log.producers().transactions().last_marker_of(batch.producer_id);
+    let has_ended = |offset: Offset| last_marker.is_some_and(|marker| marker.offset > offset);
+
     match admission {
         Admission::Next => Ok(None),
         Admission::Midway => match replicas.gaps.before(now, sequence, first) {
             Some(missing) => Err(behind_refused(&who(), first, missing)),
             None => Ok(None),
         },
+        // No producer waits for a retry after it has ended the transaction. So these may be new
+        // records, from a second producer with this epoch.
+        Admission::Duplicate(past) if has_ended(past.last_offset) => Err((
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+            format!(
+                "{} sent sequence {first} to {partition}, where a transaction that has ended used \
+                 it. Abort, or start the producer again",
+                who()
+            ),
+        )),
         Admission::Duplicate(past) => {
             let appended_at = appended_at(batch, past.timestamp);
             Ok(Some(Placed { base: past.base_offset, end: past.last_offset + 1, appended_at }))

@@ -109,6 +109,18 @@ fn a_fence_after_the_last_epoch_leads_to_a_new_producer_id() {
 }
 
 #[test]
+fn a_new_producer_gets_a_new_id_for_a_doubted_one() {
+    let mut w = World::new();
+    let a = w.producer("x");
+    w.transactions.trust_producer_ids(ProducerId(a.id.0 + 1));
+
+    let b = w.producer("x");
+    assert_eq!((b.epoch, b.id > a.id), (0, true));
+    assert_eq!(init(&mut w, a), Err(ErrorCode::PRODUCER_FENCED));
+    assert_eq!(w.producer("x"), Producer { epoch: 1, ..b }, "the new id is trusted");
+}
+
+#[test]
 fn invalid_requests_are_refused() {
     let mut w = World::new();
     let request = |id: Option<&str>, timeout, producer_id| InitProducerIdRequest {
