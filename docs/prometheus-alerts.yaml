@@ -487,11 +487,11 @@ groups:
         for: 1h
         labels: {severity: info}
         annotations:
-          health: cleanup_paused
+          health: cleanup_paused transaction_hangs offset_beyond_log recovery_unchecked
           summary: "Retention and compaction are paused."
           action: >-
-            Check the configs of all topics, and delete the config quipu.cleanup.paused. `quipu cluster health` has
-            the details.
+            Run `quipu cluster health`, which now also checks transactions and the offsets of groups. Then check the
+            configs of all topics, and delete the config quipu.cleanup.paused.
 
       - alert: QuipuInMaintenance
         expr: max by (job) (quipu_problems{job="quipu",code="in_maintenance"}) > 0

@@ -53,6 +53,7 @@ answers! {
     AlterShareGroupOffsets: alter_share_group_offsets::AlterShareGroupOffsetsResponse,
     DeleteGroups: delete_groups::DeleteGroupsResponse,
     OffsetFetch: offset_fetch::OffsetFetchResponse,
+    OffsetForLeaderEpoch: offset_for_leader_epoch::OffsetForLeaderEpochResponse,
     OffsetCommit: offset_commit::OffsetCommitResponse,
     ListTransactions: list_transactions::ListTransactionsResponse,
     DescribeTransactions: describe_transactions::DescribeTransactionsResponse,

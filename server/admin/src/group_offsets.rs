@@ -43,7 +43,8 @@ pub async fn of_groups(
     Ok(found.into_iter().map(|group| (group.group_id.clone(), committed(group))).collect())
 }
 
-async fn fetch(
+/// Requests all committed offsets of groups from their coordinator.
+pub(crate) async fn fetch(
     cluster: &Connection,
     target: Target,
     groups: &[&str],
@@ -66,10 +67,16 @@ async fn fetch(
     Ok(found)
 }
 
-fn committed(group: OffsetFetchResponseGroup) -> Result<Committed, BrokerError> {
-    if group.error_code != ErrorCode::GROUP_ID_NOT_FOUND {
-        BrokerError::check(group.error_code, None)?;
+/// Fails with the error of a group. A group that does not exist merely has no offsets.
+pub(crate) fn check(group: &OffsetFetchResponseGroup) -> Result<(), BrokerError> {
+    match group.error_code {
+        ErrorCode::GROUP_ID_NOT_FOUND => Ok(()),
+        code => BrokerError::check(code, None),
     }
+}
+
+fn committed(group: OffsetFetchResponseGroup) -> Result<Committed, BrokerError> {
+    check(&group)?;
 
     let mut committed = Committed::new();
     for topic in group.topics {

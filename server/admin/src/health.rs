@@ -1,5 +1,7 @@
 //! Asks a cluster for all that its health depends on. [`quipu_base::health`] judges it.
 
+mod after_recovery;
+
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::time::Duration;
@@ -149,6 +151,7 @@ impl Health {
         let mut expected = expectations(cluster, metadata).await?;
         if view.quorum.is_ok() {
             expected.adding = added_replicas(cluster, metadata).await;
+            expected.mismatches = after_recovery::mismatches(cluster, view, metadata).await;
         }
 
         Ok(Health::of(view, metadata, &expected))

@@ -46,6 +46,7 @@ pub mod tokens;
 pub mod topics;
 pub mod transaction_abort;
 pub mod transactions;
+mod truncated_offsets;
 pub mod users;
 pub mod voters;
 

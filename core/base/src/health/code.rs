@@ -163,6 +163,15 @@ codes! {
     /// A replica is out of sync.
     UnderReplicated: "under_replicated", Warning,
         "Start its broker, or wait until it has caught up.";
+    /// After a recovery, a transaction is open that no coordinator knows.
+    TransactionHangs: "transaction_hangs", Critical,
+        "End it with `quipu txn abort`.";
+    /// After a recovery, a group has committed an offset of records that the partition lacks.
+    OffsetBeyondLog: "offset_beyond_log", Critical,
+        "Move it back with `quipu group reset-offsets`.";
+    /// After a recovery, transactions or groups could not be compared with the partitions.
+    RecoveryUnchecked: "recovery_unchecked", Warning,
+        "Run `quipu cluster health` again.";
     /// Not all voters keep up.
     QuorumMargin: "quorum_margin", Note,
         "Stop no further voter.";
@@ -212,6 +221,9 @@ impl Code {
             Code::BrokerUnreachable
                 | Code::VoterListsDiffer
                 | Code::TopicError
+                | Code::TransactionHangs
+                | Code::OffsetBeyondLog
+                | Code::RecoveryUnchecked
                 | Code::NotAuthorized
                 | Code::Unknown
         )

@@ -44,12 +44,15 @@ pub struct Expectations {
     pub denied_topics: Vec<String>,
     /// The replicas that are not expected to be in sync yet.
     pub adding: AddedReplicas,
+    /// What a tool has found when it compared the coordinators with the partitions.
+    pub mismatches: Vec<Finding>,
 }
 
 /// The brokers that a reassignment gives a replica, by topic and partition.
 pub type AddedReplicas = BTreeMap<(String, i32), Vec<i32>>;
 
-pub(super) fn finding(code: Code, nodes: Vec<i32>, text: impl Into<String>) -> Finding {
+/// Returns a finding about these brokers.
+pub fn finding(code: Code, nodes: Vec<i32>, text: impl Into<String>) -> Finding {
     Finding {
         bad: code.severity() != Severity::Note,
         code,

@@ -106,6 +106,7 @@ fn find(view: &Observations, metadata: &MetadataResponse, expected: &Expectation
     }
 
     findings.extend(partitions::unled(view, metadata));
+    findings.extend(expected.mismatches.iter().cloned());
     findings.extend(denials::of_denials(view, expected));
     findings
 }

@@ -22,7 +22,7 @@ fn start_cluster() -> (ManualCluster, String) {
     (cluster, voters)
 }
 
-fn back_up(cluster: &ManualCluster, id: i32) {
+pub(super) fn back_up(cluster: &ManualCluster, id: i32) {
     copy_over(&cluster.home(id), &cluster.home(id).with_extension("backup"));
 }
 
@@ -33,7 +33,7 @@ fn kill_and_replace(cluster: &mut ManualCluster, id: i32) {
 }
 
 /// Kills all brokers, replaces their directories with the backups, and starts them.
-fn restore(cluster: &mut ManualCluster, voters: &str) {
+pub(super) fn restore(cluster: &mut ManualCluster, voters: &str) {
     THREE.iter().for_each(|id| kill_and_replace(cluster, *id));
     THREE.iter().for_each(|id| cluster.start(*id, &["--voters", voters]));
 }

@@ -19,6 +19,7 @@ mod paused_majority;
 mod put_back;
 mod recovered_quorum;
 mod restored_disk;
+mod rolling_backup_clients;
 mod secured;
 mod set_aside;
 mod several_disks;

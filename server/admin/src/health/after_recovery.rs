@@ -1,0 +1,85 @@
+//! Compares the coordinators with the partitions after a recovery of the quorum, since their logs
+//! may be from different times.
+//!
+//! This asks for all producers and all groups. So it is done only while the recovery's pause of
+//! retention and compaction lasts.
+
+use std::borrow::Cow;
+
+use quipu_base::health::code::Code;
+use quipu_base::health::finding::{Finding, finding, partitions};
+use quipu_base::health::problem::Problem;
+use quipu_client::TopicPartition;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+
+use crate::cluster_view::ClusterView;
+use crate::connection::Connection;
+use crate::error::AdminError;
+use crate::hanging_transactions::{self, OpenTransaction};
+use crate::older_status::status_of;
+use crate::truncated_offsets::{self, TruncatedOffset};
+
+/// Returns a finding for each transaction that hangs, and each committed offset of lost records.
+pub(super) async fn mismatches(
+    cluster: &Connection,
+    view: &ClusterView,
+    metadata: &MetadataResponse,
+) -> Vec<Finding> {
+    let mut statuses = view.reports.values().map(status_of);
+    let is_paused = statuses.any(|status| status.problems.contains(&Problem::CleanupPaused));
+
+    // Without its leader a partition cannot be compared, and health has a problem anyway.
+    let is_served = |leader: i32| leader >= 0 && !view.silent.contains_key(&leader);
+    if !is_paused || !partitions(metadata).all(|(_, part)| is_served(part.leader_id)) {
+        return Vec::new();
+    }
+
+    let transactions = match hanging_transactions::find(cluster, metadata).await {
+        Ok(found) => found.transactions.iter().map(hangs).collect(),
+        Err(error) => vec![unchecked("transactions", &error)],
+    };
+    let offsets = match truncated_offsets::find(cluster, metadata).await {
+        Ok(found) => found.iter().map(skips_records).collect(),
+        Err(error) => vec![unchecked("offsets of groups", &error)],
+    };
+
+    [transactions, offsets].concat()
+}
+
+fn hangs(open: &OpenTransaction) -> Finding {
+    let TopicPartition { topic, partition } = &open.partition;
+    let start = open.producer.current_txn_start_offset;
+    let text = format!(
+        "{topic}-{partition}: consumers with read_committed stop at offset {start}, because no \
+         coordinator knows the transaction there. End it with `quipu txn abort --topic {topic} \
+         --partition {partition} --start-offset {start}`"
+    );
+
+    about(&open.partition, Code::TransactionHangs, text)
+}
+
+fn skips_records(offset: &TruncatedOffset) -> Finding {
+    let TruncatedOffset { group, committed, resume_at, .. } = offset;
+    let TopicPartition { topic, partition } = &offset.partition;
+    // The command is pasted into a shell, and a group may have any name.
+    let group = shlex::try_quote(group).unwrap_or(Cow::Borrowed("GROUP"));
+    let text = format!(
+        "{topic}-{partition} has lost its records from offset {resume_at} on, so group {group} \
+         would skip new ones up to its offset {committed}. Stop the group, and run `quipu group \
+         reset-offsets {group} --topic {topic} --partition {partition} --to {resume_at}`"
+    );
+
+    about(&offset.partition, Code::OffsetBeyondLog, text)
+}
+
+fn about(of: &TopicPartition, code: Code, text: String) -> Finding {
+    let partitions = vec![(of.topic.to_string(), of.partition)];
+
+    Finding { partitions, ..finding(code, Vec::new(), text) }
+}
+
+fn unchecked(what: &str, error: &AdminError) -> Finding {
+    let code = if error.is_denial() { Code::NotAuthorized } else { Code::RecoveryUnchecked };
+
+    finding(code, Vec::new(), format!("the {what} are not checked after the recovery: {error}"))
+}

@@ -1,0 +1,127 @@
+//! Transactions and groups after the restore of a rolling backup, in which the logs of the
+//! coordinators and of the partitions are from different times.
+
+use quipu_end_to_end::kafka::{PATIENCE, Record, Sender, read, send, sender};
+use quipu_end_to_end::manual_cluster::ManualCluster;
+use rdkafka::Offset;
+use rdkafka::producer::Producer;
+
+use super::backups::{back_up, restore};
+use super::forgetful_disks::health_says;
+use super::{SHORT_RECOVERY, THREE, create, done, has, three, write};
+
+const TOPIC: &str = "orders";
+
+/// The broker that has the only replica of each coordinator's log.
+const COORDINATOR: i32 = 1;
+/// The broker that has the only replica of the topic.
+const LEADER: i32 = 2;
+/// The broker that only votes.
+const VOTER: i32 = 3;
+
+#[test]
+fn new_producer_is_not_taken_for_one_that_the_coordinator_forgot() {
+    let (mut cluster, voters) = start_cluster();
+    commit(&transactional(&cluster), "first");
+
+    take_backup(&mut cluster, &voters, COORDINATOR);
+    commit(&transactional(&cluster), "second");
+    [LEADER, VOTER].iter().for_each(|id| take_backup(&mut cluster, &voters, *id));
+
+    restore(&mut cluster, &voters);
+    cluster.healthy(&THREE);
+    commit(&transactional(&cluster), "third");
+
+    assert_committed(&cluster, &["first", "second", "third"]);
+}
+
+#[test]
+fn health_names_a_transaction_that_the_coordinator_forgot() {
+    let (mut cluster, voters) = start_cluster();
+    commit(&transactional(&cluster), "first");
+
+    take_backup(&mut cluster, &voters, COORDINATOR);
+    let producer = transactional(&cluster);
+    begin(&producer, "aborted");
+    take_backup(&mut cluster, &voters, LEADER);
+    producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
+    take_backup(&mut cluster, &voters, VOTER);
+
+    restore(&mut cluster, &voters);
+    let abort = "txn abort --topic orders --partition 0 --start-offset 2";
+    health_says(&cluster, &THREE, abort);
+
+    // This commit must not include the forgotten transaction.
+    commit(&transactional(&cluster), "second");
+    follow_advice(&cluster, abort);
+    assert_committed(&cluster, &["first", "second"]);
+}
+
+#[test]
+fn health_names_a_group_that_would_skip_records() {
+    let (mut cluster, voters) = start_cluster();
+    let bootstrap = cluster.bootstrap(&THREE);
+    write(&bootstrap, TOPIC, 0..10);
+
+    take_backup(&mut cluster, &voters, LEADER);
+    write(&bootstrap, TOPIC, 1000..1010);
+    done(&cluster, &THREE, &["group", "reset-offsets", "billing", "--topic", TOPIC, "--to", "20"]);
+    [COORDINATOR, VOTER].iter().for_each(|id| take_backup(&mut cluster, &voters, *id));
+
+    restore(&mut cluster, &voters);
+    let reset = "group reset-offsets billing --topic orders --partition 0 --to 10";
+    health_says(&cluster, &THREE, reset);
+
+    follow_advice(&cluster, reset);
+    write(&bootstrap, TOPIC, 10..20);
+    has(&bootstrap, TOPIC, 0..20);
+}
+
+fn start_cluster() -> (ManualCluster, String) {
+    let (cluster, voters) = three(&[SHORT_RECOVERY]);
+
+    create(&cluster, "__transaction_state", &[COORDINATOR]);
+    create(&cluster, "__consumer_offsets", &[COORDINATOR]);
+    create(&cluster, TOPIC, &[LEADER]);
+    (cluster, voters)
+}
+
+fn take_backup(cluster: &mut ManualCluster, voters: &str, id: i32) {
+    cluster.stop(id);
+    back_up(cluster, id);
+    cluster.start(id, &["--voters", voters]);
+    cluster.in_sync(&THREE);
+}
+
+/// Runs a command that health has suggested, after which the cluster must be healthy.
+fn follow_advice(cluster: &ManualCluster, command: &str) {
+    done(cluster, &THREE, &Vec::from_iter(command.split(' ')));
+    cluster.healthy(&THREE);
+}
+
+fn transactional(cluster: &ManualCluster) -> Sender {
+    let configs = [("transactional.id", "payments"), ("transaction.timeout.ms", "600000")];
+    let (producer, _) = sender(&cluster.bootstrap(&THREE), &configs);
+
+    producer.init_transactions(PATIENCE).expect("the coordinator answers");
+    producer
+}
+
+fn begin(producer: &Sender, value: &str) {
+    producer.begin_transaction().expect("no transaction is open");
+    send(producer, TOPIC, &Record::of(0, value), 0);
+    producer.flush(PATIENCE).expect("the record is acknowledged");
+}
+
+fn commit(producer: &Sender, value: &str) {
+    begin(producer, value);
+    producer.commit_transaction(PATIENCE).expect("the transaction is committed");
+}
+
+/// Panics unless a consumer with `read_committed`, which is librdkafka's default, reads these.
+fn assert_committed(cluster: &ManualCluster, values: &[&str]) {
+    let found = read(&cluster.bootstrap(&THREE), TOPIC, 0, Offset::Beginning, values.len());
+    let found: Vec<Record> = found.into_iter().map(|(_, record)| record).collect();
+
+    assert_eq!(found, Vec::from_iter(values.iter().map(|value| Record::of(0, *value))));
+}
