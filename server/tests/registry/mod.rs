@@ -129,3 +129,20 @@ fn web_pages_and_other_hosts_cannot_change_it() {
         broker.complained(&["schema-registry", "--listen=0.0.0.0:0"]).contains("--allow-anonymous")
     );
 }
+
+#[test]
+fn json_that_hides_its_depth_in_strings_is_refused() {
+    let (_broker, url) = broker_with_registry();
+
+    // Before 1.0.157, serde_json parsed the string under this key with a new limit of depth.
+    let hide = |inner: String, _| {
+        let nested = format!("{}{inner}{}", "[".repeat(100), "]".repeat(100));
+        let escaped = nested.replace('\\', "\\u005c").replace('"', "\\u0022");
+        format!(r#"{{"$serde_json::private::RawValue":"{escaped}"}}"#)
+    };
+    let body = json!({ "schema": (0..200).fold("1".to_owned(), hide) }).to_string();
+
+    let (status, refusal) = request(&url, "POST /subjects/deep/versions", "", &body);
+    assert!(status == 422 && refusal.to_string().contains("it is not JSON"), "{refusal}");
+    assert_eq!(register(&url, "ids", fixed(16)).0, 200);
+}
