@@ -145,7 +145,8 @@ impl ProducerTable {
         self.newest_batch(id).map(|newest| newest.epoch)
     }
 
-    fn newest_batch(&self, id: ProducerId) -> Option<&PastBatch> {
+    /// Returns the newest batch of a producer.
+    pub fn newest_batch(&self, id: ProducerId) -> Option<&PastBatch> {
         self.producers.get(&id)?.batches.back()
     }
 

@@ -83,6 +83,11 @@ impl FoundAtStart {
         self.is_copy && self.has_crashed()
     }
 
+    /// Returns whether this run has begun on a copy of a directory.
+    pub fn has_begun_on_copy(&self) -> bool {
+        self.is_copy
+    }
+
     /// Returns whether the broker has crashed since its logs were last verified.
     pub fn has_crashed(&self) -> bool {
         self.crash.is_some()

@@ -8,11 +8,10 @@ mod txn_offset_commit;
 mod write_txn_markers;
 
 use quipu_metadata::Metadata;
-use quipu_protocol::ids::LogId;
-use quipu_protocol::record::commit_link::CommitLink;
 use quipu_protocol::wire::Request as Api;
 use quipu_protocol::wire::messages::write_txn_markers::WriteTxnMarkersRequest;
 use quipu_replicas::Replicas;
+use quipu_step::peer::commit_details::CommitDetails;
 use quipu_step::request_context::RequestContext;
 
 use crate::Coordinators;
@@ -61,21 +60,23 @@ impl Coordinators {
             | Api::DescribeTransactions(_) => self.transaction_request(node, from, api),
             Api::ListTransactions(request) => self.list_transactions(node, from, request),
             Api::TxnOffsetCommit(request) => self.txn_offset_commit(node, from, request),
-            Api::WriteTxnMarkers(request) => self.write_txn_markers(node, from.to, request, &[]),
+            Api::WriteTxnMarkers(request) => {
+                self.write_txn_markers(node, from.to, request, &CommitDetails::default())
+            }
             _ => context.refuse_misrouted(),
         }
     }
 
-    /// Handles WriteTxnMarkers of a coordinator, with the links for its commit markers.
-    pub fn write_linked_markers(
+    /// Handles WriteTxnMarkers of a coordinator, with the details of its commit.
+    pub fn write_coordinator_markers(
         &mut self,
         context: RequestContext,
         metadata: &Metadata,
         replicas: &mut Replicas,
         request: WriteTxnMarkersRequest,
-        links: &[(LogId, CommitLink)],
+        details: &CommitDetails,
     ) {
         let node = &mut Node { metadata, replicas, step: context.step };
-        self.write_txn_markers(node, context.to, request, links);
+        self.write_txn_markers(node, context.to, request, details);
     }
 }

@@ -2,6 +2,7 @@
 //! the transaction's coordinator, or from an operator who aborts a transaction that hangs.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use quipu_base::caller::ReplyTo;
 use quipu_log::replica::Role;
@@ -11,23 +12,26 @@ use quipu_protocol::ids::{LogId, ProducerId};
 use quipu_protocol::producer_state::transactions::MarkerCheck;
 use quipu_protocol::record::commit_link::CommitLink;
 use quipu_protocol::record::control::{Marker, Outcome};
+use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 use quipu_replicas::CommitWait;
+use quipu_step::peer::commit_details::CommitDetails;
 
 use crate::Coordinators;
 use crate::peer_requests::broker_requests::PATIENCE_MS;
-use crate::runtime::decisions;
 use crate::runtime::node::Node;
+use crate::runtime::{decisions, stale_commits};
 
 /// A marker that is to be written to several partitions.
 struct MarkerOrder<'a> {
     marker: Marker,
     raises_epoch: bool,
     links: &'a BTreeMap<LogId, CommitLink>,
+    lasted: Option<&'a Range<Timestamp>>,
 }
 
 impl Coordinators {
@@ -37,9 +41,9 @@ impl Coordinators {
         node: &mut Node,
         to: ReplyTo,
         request: WriteTxnMarkersRequest,
-        links: &[(LogId, CommitLink)],
+        details: &CommitDetails,
     ) {
-        let links = BTreeMap::from_iter(links.iter().copied());
+        let links = BTreeMap::from_iter(details.links.iter().copied());
 
         let mut response = WriteTxnMarkersResponse::default();
         let mut logs = Vec::new();
@@ -49,6 +53,7 @@ impl Coordinators {
                 marker: parse(&marker),
                 raises_epoch: marker.transaction_version >= 2,
                 links: &links,
+                lasted: details.lasted.as_ref(),
             };
             let mut topics = Vec::new();
 
@@ -83,7 +88,7 @@ impl Coordinators {
         index: i32,
         order: &MarkerOrder,
     ) -> Result<LogId, ErrorCode> {
-        let MarkerOrder { marker, raises_epoch, links } = *order;
+        let MarkerOrder { marker, raises_epoch, links, lasted } = *order;
         if marker.producer_id.0 < 0 || marker.producer_epoch < 0 {
             return Err(ErrorCode::INVALID_REQUEST);
         }
@@ -110,6 +115,18 @@ impl Coordinators {
             MarkerCheck::CoordinatorFenced { .. } => {
                 return Err(ErrorCode::TRANSACTION_COORDINATOR_FENCED);
             }
+        }
+
+        let other = lasted.and_then(|lasted| {
+            stale_commits::other_transaction(node, log, &marker, raises_epoch, lasted)
+        });
+        if let Some(first_offset) = other {
+            node.step.warn(partition.line(format!(
+                "{partition}: the transaction at offset {first_offset} stays open. Its coordinator \
+                 commits another one of that producer, because their logs are from different \
+                 times. End it with `quipu txn abort`"
+            )));
+            return Ok(log);
         }
 
         // Only the index of aborted transactions is built from the headers of markers.

@@ -7,6 +7,8 @@ use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
+use quipu_step::peer::commit_details::CommitDetails;
+use quipu_step::peer::message::{PeerMessage, RequestId};
 
 use crate::transaction::{Markers, Partitions, Verdict};
 
@@ -59,4 +61,15 @@ pub(crate) fn request(markers: &Markers, coordinator_epoch: i32) -> WriteTxnMark
     };
 
     WriteTxnMarkersRequest { markers: vec![marker] }
+}
+
+/// Returns the oldest kind of message that carries an encoded request with these details.
+pub(crate) fn message(id: RequestId, frame: Vec<u8>, details: CommitDetails) -> PeerMessage {
+    if details.lasted.is_some() {
+        PeerMessage::DetailedMarkers { id, frame, details }
+    } else if details.links.is_empty() {
+        PeerMessage::Request { id, frame }
+    } else {
+        PeerMessage::LinkedMarkers { id, frame, links: details.links }
+    }
 }

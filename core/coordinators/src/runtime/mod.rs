@@ -14,6 +14,7 @@ pub(crate) mod node;
 pub(crate) mod producer_ids;
 pub(crate) mod shard_loading;
 pub(crate) mod share_state;
+pub(crate) mod stale_commits;
 pub(crate) mod streams_topics;
 pub(crate) mod topic_ids;
 pub(crate) mod transactions;

@@ -4,9 +4,8 @@
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_metadata::cluster::topic_names;
 use quipu_protocol::ids::{BrokerId, LogId, Offset, ProducerId};
-use quipu_protocol::record::commit_link::CommitLink;
 use quipu_protocol::wire::{ErrorCode, Request, Response};
-use quipu_step::peer::message::PeerMessage;
+use quipu_step::peer::commit_details::CommitDetails;
 
 use crate::Coordinators;
 use crate::peer_requests::broker_requests;
@@ -14,7 +13,7 @@ use crate::peer_requests::broker_requests::RequestPurpose;
 use crate::runtime::concurrent_transactions::TransactionRequest;
 use crate::runtime::coordinator_lookup::Topics;
 use crate::runtime::node::{Node, Requester};
-use crate::runtime::{commit_links, marker_requests, producer_ids};
+use crate::runtime::{commit_links, marker_requests, producer_ids, stale_commits};
 use crate::transaction::{Id, Markers, Outcome, Partitions};
 
 /// The most requests that are answered in one wake because they have waited long enough.
@@ -223,11 +222,14 @@ impl Coordinators {
         }
 
         let links = commit_links::of(node.metadata, &self.transactions, markers);
+        let lasted = stale_commits::lasted(node.metadata, &self.transactions, markers);
+
         for (leader, partitions) in by_leader {
             let links = commit_links::among(node.metadata, &links, &partitions);
+            let details = CommitDetails { links, lasted: lasted.clone() };
             let part = Markers { partitions, ..markers.clone() };
             let sent = leader
-                .and_then(|to| self.send_markers_to(node, to, &part, coordinator_epoch, links));
+                .and_then(|to| self.send_markers_to(node, to, &part, coordinator_epoch, details));
 
             if sent.is_none() {
                 self.markers_written(node, &part, &part.partitions);
@@ -242,18 +244,14 @@ impl Coordinators {
         leader: BrokerId,
         markers: &Markers,
         coordinator_epoch: i32,
-        links: Vec<(LogId, CommitLink)>,
+        details: CommitDetails,
     ) -> Option<()> {
         let request = marker_requests::request(markers, coordinator_epoch).into();
         let frame = broker_requests::encode(node.metadata, &request)?;
         let purpose = RequestPurpose::Markers(markers.clone());
         let id = self.requests.await_response(node, leader, purpose)?;
 
-        let message = match links.is_empty() {
-            true => PeerMessage::Request { id, frame },
-            false => PeerMessage::LinkedMarkers { id, frame, links },
-        };
-        node.step.send(leader, message);
+        node.step.send(leader, marker_requests::message(id, frame, details));
         Some(())
     }
 

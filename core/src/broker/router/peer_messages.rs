@@ -2,6 +2,7 @@
 //! handles it.
 
 use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_step::peer::commit_details::CommitDetails;
 use quipu_step::peer::message::{Channel, Origin, PeerMessage};
 use quipu_step::pending_replies::ReceivedRequest;
 use quipu_step::step_context::StepContext;
@@ -87,9 +88,14 @@ impl Router {
                 let origin = Origin { former_user: Some(former_user), ..origin };
                 self.serve_forwarded(step, from, id, frame, origin)
             }
-            PeerMessage::Request { id, frame } => self.serve_broker(step, from, id, frame, &[]),
+            PeerMessage::Request { id, frame } => {
+                self.serve_broker(step, from, id, frame, &CommitDetails::default())
+            }
             PeerMessage::LinkedMarkers { id, frame, links } => {
-                self.serve_broker(step, from, id, frame, &links)
+                self.serve_broker(step, from, id, frame, &CommitDetails { links, lasted: None })
+            }
+            PeerMessage::DetailedMarkers { id, frame, details } => {
+                self.serve_broker(step, from, id, frame, &details)
             }
 
             PeerMessage::Response { run, number, frame } => {

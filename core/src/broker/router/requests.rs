@@ -7,6 +7,7 @@ use bytes::Bytes;
 use quipu_step::authorization::gate;
 use quipu_step::interface::{HeldRequest, Request};
 use quipu_step::log_line::Subject;
+use quipu_step::peer::commit_details::CommitDetails;
 use quipu_step::peer::message::{ForwardId, Origin, RequestId};
 use quipu_step::pending_replies::ReceivedRequest;
 use quipu_step::request_context::RequestContext;
@@ -16,8 +17,7 @@ use quipu_step::{cordon_checks, repeated_names};
 use crate::broker::router::Router;
 use crate::broker::{api, loggers};
 use crate::caller::Client;
-use crate::ids::{BrokerId, LogId};
-use crate::record::commit_link::CommitLink;
+use crate::ids::BrokerId;
 use crate::wire::Request as Api;
 use crate::wire::frame::decode_request;
 use crate::wire::version_flags::VersionFlags;
@@ -98,14 +98,14 @@ impl Router {
         self.dispatch(context, api);
     }
 
-    /// Handles a request of another broker, or of this one to itself. `links` are for commit markers.
+    /// Handles a request of another broker, or of this one to itself. `details` are for commit markers.
     pub(crate) fn serve_broker(
         &mut self,
         step: &mut StepContext,
         from: BrokerId,
         id: RequestId,
         frame: Vec<u8>,
-        links: &[(LogId, CommitLink)],
+        details: &CommitDetails,
     ) {
         if !self.coordinators.accepts_request(&self.metadata, from, &id) {
             return;
@@ -125,12 +125,12 @@ impl Router {
 
         match api {
             Api::AddPartitionsToTxn(_) | Api::ListOffsets(_) => self.dispatch(context, api),
-            Api::WriteTxnMarkers(markers) => self.coordinators.write_linked_markers(
+            Api::WriteTxnMarkers(markers) => self.coordinators.write_coordinator_markers(
                 context,
                 &self.metadata,
                 &mut self.replicas,
                 markers,
-                links,
+                details,
             ),
             other => {
                 let why = format!("broker {from} sent {}, which brokers do not send", other.key());

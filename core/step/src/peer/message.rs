@@ -26,6 +26,7 @@ use quipu_protocol::record::commit_link::CommitLink;
 use quipu_protocol::time::{Instant, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use crate::peer::commit_details::CommitDetails;
 use crate::share::snapshot::ShareStateRequest;
 
 /// The size of the largest request or response that is forwarded, in bytes.
@@ -164,6 +165,15 @@ pub enum PeerMessage {
     },
     /// A message about the recovery of the quorum. Since version 15.
     Recovery(RecoveryMessage),
+    /// `Request` with the commit markers of a producer from before a recovery. Since version 15.
+    DetailedMarkers {
+        /// The id of the request.
+        id: RequestId,
+        /// The frame of WriteTxnMarkers, without its length.
+        frame: Vec<u8>,
+        /// The details of the commit.
+        details: CommitDetails,
+    },
 }
 
 /// The client of a forwarded request. The controller applies its ACLs and quotas.
@@ -403,6 +413,7 @@ impl PeerMessage {
         match self {
             _ if self.forwarded_bytes() > LARGEST_FORWARDED_BEFORE => 15,
             PeerMessage::Recovery(_)
+            | PeerMessage::DetailedMarkers { .. }
             | PeerMessage::ToController(
                 ToController::Settings(..)
                 | ToController::Intact(..)
@@ -492,6 +503,7 @@ impl PeerMessage {
             | PeerMessage::ShareState { .. }
             | PeerMessage::Request { .. }
             | PeerMessage::LinkedMarkers { .. }
+            | PeerMessage::DetailedMarkers { .. }
             | PeerMessage::Recovery(_)
             | PeerMessage::Response { .. } => Vec::new(),
         }
@@ -542,6 +554,7 @@ impl PeerMessage {
             | PeerMessage::ShareState { .. }
             | PeerMessage::Request { .. }
             | PeerMessage::LinkedMarkers { .. }
+            | PeerMessage::DetailedMarkers { .. }
             | PeerMessage::Recovery(_)
             | PeerMessage::Response { .. } => Vec::new(),
         }

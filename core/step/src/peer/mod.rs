@@ -36,6 +36,7 @@
 //!   cannot read.
 
 pub mod backoff;
+pub mod commit_details;
 pub mod frame;
 pub mod frames;
 pub mod handshake;

@@ -65,7 +65,9 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
         PeerMessage::Forwarded { .. } => "forwarded",
         PeerMessage::OlderCopy { .. } => "older-copy",
         PeerMessage::LeaderAddress { .. } => "leader-address",
-        PeerMessage::Request { .. } | PeerMessage::LinkedMarkers { .. } => "request",
+        PeerMessage::Request { .. }
+        | PeerMessage::LinkedMarkers { .. }
+        | PeerMessage::DetailedMarkers { .. } => "request",
         PeerMessage::Response { .. } => "response",
     }
 }
@@ -136,6 +138,7 @@ pub(super) fn message(message: &PeerMessage) -> String {
         | PeerMessage::OlderCopy { .. }
         | PeerMessage::Request { .. }
         | PeerMessage::LinkedMarkers { .. }
+        | PeerMessage::DetailedMarkers { .. }
         | PeerMessage::AnswerWithProducers { .. }
         | PeerMessage::Response { .. }
         | PeerMessage::Forwarded { outcome: ForwardOutcome::Answer(_), .. } => name.to_string(),

@@ -1,6 +1,9 @@
 //! Transactions and groups after the restore of a rolling backup, in which the logs of the
 //! coordinators and of the partitions are from different times.
 
+use std::thread::sleep;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
 use quipu_end_to_end::kafka::{PATIENCE, Record, Sender, read, send, sender};
 use quipu_end_to_end::manual_cluster::ManualCluster;
 use rdkafka::Offset;
@@ -18,6 +21,9 @@ const COORDINATOR: i32 = 1;
 const LEADER: i32 = 2;
 /// The broker that only votes.
 const VOTER: i32 = 3;
+
+/// More than the difference between clocks that brokers allow for after a restore.
+const BETWEEN_TRANSACTIONS: Duration = Duration::from_secs(1);
 
 #[test]
 fn new_producer_is_not_taken_for_one_that_the_coordinator_forgot() {
@@ -58,6 +64,68 @@ fn health_names_a_transaction_that_the_coordinator_forgot() {
 }
 
 #[test]
+fn restored_commit_spares_a_later_transaction() {
+    let (mut cluster, voters) = start_cluster();
+    let producer = transactional(&cluster);
+    begin(&producer, "first");
+    back_up_coordinator_in_commit(&mut cluster, &voters, &producer);
+
+    sleep(BETWEEN_TRANSACTIONS);
+    begin(&producer, "aborted");
+    take_backup(&mut cluster, &voters, LEADER);
+    producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
+    take_backup(&mut cluster, &voters, VOTER);
+
+    restore(&mut cluster, &voters);
+    health_says(&cluster, &THREE, "txn abort --topic orders --partition 0 --start-offset 2");
+    follow_advice(&cluster, "txn abort --topic orders --partition 0 --start-offset 2");
+
+    commit(&transactional(&cluster), "second");
+    assert_committed(&cluster, &["first", "second"]);
+}
+
+#[test]
+fn restored_commit_spares_an_earlier_transaction() {
+    let (mut cluster, voters) = start_cluster();
+    let producer = transactional(&cluster);
+    begin(&producer, "aborted");
+    take_backup(&mut cluster, &voters, LEADER);
+    producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
+
+    sleep(BETWEEN_TRANSACTIONS);
+    begin(&producer, "after the copy");
+    back_up_coordinator_in_commit(&mut cluster, &voters, &producer);
+    take_backup(&mut cluster, &voters, VOTER);
+
+    restore(&mut cluster, &voters);
+    health_says(&cluster, &THREE, "txn abort --topic orders --partition 0 --start-offset 0");
+    follow_advice(&cluster, "txn abort --topic orders --partition 0 --start-offset 0");
+
+    commit(&transactional(&cluster), "second");
+    assert_committed(&cluster, &["second"]);
+}
+
+#[test]
+fn restored_commit_ends_its_own_transaction_with_old_timestamps() {
+    let (mut cluster, voters) = start_cluster();
+    let producer = transactional(&cluster);
+    let an_hour_ago = SystemTime::now() - Duration::from_hours(1);
+    let stamp = an_hour_ago.duration_since(UNIX_EPOCH).ok().map(|it| it.as_millis() as i64);
+
+    producer.begin_transaction().expect("no transaction is open");
+    send(&producer, TOPIC, &Record { stamp, ..Record::of(0, "first") }, 0);
+    producer.flush(PATIENCE).expect("the record is acknowledged");
+
+    take_backup(&mut cluster, &voters, LEADER);
+    back_up_coordinator_in_commit(&mut cluster, &voters, &producer);
+    take_backup(&mut cluster, &voters, VOTER);
+
+    restore(&mut cluster, &voters);
+    cluster.healthy(&THREE);
+    assert_committed(&cluster, &["first"]);
+}
+
+#[test]
 fn health_names_a_group_that_would_skip_records() {
     let (mut cluster, voters) = start_cluster();
     let bootstrap = cluster.bootstrap(&THREE);
@@ -78,7 +146,12 @@ fn health_names_a_group_that_would_skip_records() {
 }
 
 fn start_cluster() -> (ManualCluster, String) {
-    let (cluster, voters) = three(&[SHORT_RECOVERY]);
+    // With higher factors, the balancer would soon give every broker the coordinators' logs.
+    let (cluster, voters) = three(&[
+        SHORT_RECOVERY,
+        "offsets.topic.replication.factor=1",
+        "transaction.state.log.replication.factor=1",
+    ]);
 
     create(&cluster, "__transaction_state", &[COORDINATOR]);
     create(&cluster, "__consumer_offsets", &[COORDINATOR]);
@@ -90,6 +163,18 @@ fn take_backup(cluster: &mut ManualCluster, voters: &str, id: i32) {
     cluster.stop(id);
     back_up(cluster, id);
     cluster.start(id, &["--voters", voters]);
+    cluster.in_sync(&THREE);
+}
+
+/// Commits the open transaction, and copies the coordinator before the partition has its marker.
+fn back_up_coordinator_in_commit(cluster: &mut ManualCluster, voters: &str, producer: &Sender) {
+    cluster.stop(LEADER);
+    producer.commit_transaction(PATIENCE).expect("the commit is decided");
+
+    cluster.process(COORDINATOR).kill();
+    back_up(cluster, COORDINATOR);
+
+    [COORDINATOR, LEADER].iter().for_each(|id| cluster.start(*id, &["--voters", voters]));
     cluster.in_sync(&THREE);
 }
 

@@ -11,9 +11,10 @@ use quipu_metadata::cluster::compaction_watermarks::CompactedLog;
 use quipu_metadata::cluster::log_comparison::{Condition, LogReport};
 use quipu_metadata::quorum::recovery_messages::{NodeState, RecoveryMessage};
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
-use quipu_protocol::time::Instant;
+use quipu_protocol::time::{Instant, Timestamp};
 
 use super::{every_kind, joined, rest};
+use crate::peer::commit_details::CommitDetails;
 use crate::peer::frame::decode;
 use crate::peer::message::{
     Carried, ForwardId, FromController, HandOver, Origin, PeerMessage, RequestId, ToController,
@@ -195,6 +196,19 @@ fn damaged_tails_and_full_followers_have_the_bytes_of_version_8() {
         let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!((bytes.as_str(), message.protocol()), (pinned, 8));
     }
+}
+
+#[test]
+fn details_of_a_commit_have_the_bytes_of_version_15() {
+    let id = RequestId { run: Incarnation(5), number: 7, settled: 6 };
+    let details = CommitDetails { links: Vec::new(), lasted: Some(Timestamp(1)..Timestamp(2)) };
+    let message = PeerMessage::DetailedMarkers { id, frame: vec![9], details };
+
+    let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(
+        (bytes.as_str(), message.protocol()),
+        ("0000000f0000000b0014050706010900010204", 15)
+    );
 }
 
 #[test]
