@@ -95,7 +95,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     )
     .holds(&[Pytest])
     .requires(requirements::minio)
-    .counts(64),
+    .counts(66),
     waits(
         "manual",
         "the commands of the README and the guides",

@@ -192,6 +192,16 @@ fn print_warnings(report: &RestoreReport) {
         say(format_args!("LACKING: no manifest has the name and the configs of the topic {name}"));
     }
 
+    for it in report.partitions.iter().filter(|it| it.lacked_transactions > 0) {
+        say(format_args!(
+            "LACKING: the part of {}-{} in {} from before the restore point, as after a restored \
+             backup or an unclean election. The other partitions keep their parts",
+            it.topic,
+            it.partition,
+            counted(it.lacked_transactions, "committed transaction")
+        ));
+    }
+
     let uncopied = report.partitions.iter().filter(|it| it.is_uncopied && report.interval_ms > 0);
     for topic in uncopied.map(|it| &it.topic).collect::<BTreeSet<_>>() {
         say(format_args!(

@@ -106,7 +106,9 @@ fn review<'a>(
         led.is_compacted_ahead = source.is_some_and(|it| local.compacted_to() > it.remote.end);
     }
 
-    let copied_to = source.map_or(local.start(), |it| it.remote.end);
+    // A copy with records that this log has lost has none of the new ones at their offsets.
+    let own_copy = source.filter(|it| !it.remote.is_lacking_in(local));
+    let copied_to = own_copy.map_or(local.start(), |it| it.remote.end);
     match purpose::is_copied(metadata, local.id()) {
         true => remote.progress.copied(local.id(), copied_to),
         false => remote.progress.forget(local.id()),

@@ -128,11 +128,14 @@ impl Problems {
     /// Notes the replica if it lacks records that its copy has.
     pub(crate) fn set_behind(&mut self, step: &mut StepContext, log: LogId, it: Option<&Replica>) {
         let text = it.map(|replica| {
+            let topic = &replica.topic;
+
             format!(
                 "{replica} has lost records that its copy in the remote storage has, and is not \
-                 copied any more. Get them with `quipu restore`; then set \
-                 remote.log.copy.disable=true for the topic and remove it again, which begins a \
-                 new copy"
+                 copied any more. If you need them, get them with `quipu restore --topic {topic}` \
+                 first. To begin a new copy, run `quipu topic alter {topic} --config \
+                 remote.log.copy.disable=true`, and once this problem is gone, `quipu topic alter \
+                 {topic} --delete-config remote.log.copy.disable`"
             )
         });
 

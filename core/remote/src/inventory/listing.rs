@@ -23,6 +23,8 @@ pub(crate) struct Listing {
     pub(crate) unnamed: BTreeMap<LogId, Vec<SegmentName>>,
     /// The shared objects of which it names no segment, the oldest first.
     pub(crate) unnamed_shared: BTreeSet<SharedId>,
+    /// The shared objects of which it names only some segments.
+    partly_named_shared: BTreeSet<SharedId>,
     /// The records that it names or has skipped, and that the store lacks.
     pub(crate) lacks: BTreeMap<LogId, Vec<Lack>>,
 }
@@ -55,10 +57,13 @@ impl Listing {
                 present.ends.entry(log).or_default().push(name.end)
             }
             Named::Segment(log, name) => listing.unnamed.entry(log).or_default().push(name),
-            Named::Shared(id) if catalog.store.shared.all().contains_key(&id) => {
-                present.shared.insert(id);
-            }
-            Named::Shared(id) => drop(listing.unnamed_shared.insert(id)),
+            Named::Shared(id) => match catalog.store.shared.all().get(&id) {
+                Some(object) => {
+                    present.shared.insert(id);
+                    listing.partly_named_shared.extend((object.used < object.parts).then_some(id));
+                }
+                None => drop(listing.unnamed_shared.insert(id)),
+            },
         };
         listing.pages = for_each_key(store, owner, &owner.directory(), page_keys, take)?;
 
@@ -67,6 +72,12 @@ impl Listing {
             listing.lacks.extend((!lacks.is_empty()).then_some((*log, lacks)));
         }
         Ok(listing)
+    }
+
+    /// Returns the shared objects with segments that the catalog does not name, the oldest first. The
+    /// segments of one object are recorded one by one, so a catalog may be from between two of them.
+    pub(crate) fn shared_with_unnamed(&self) -> impl Iterator<Item = SharedId> + '_ {
+        self.unnamed_shared.union(&self.partly_named_shared).copied()
     }
 
     /// Returns whether a segment has offsets that the store lacks.

@@ -19,12 +19,13 @@ use quipu_storage::remote::keys::Owner;
 use quipu_storage::remote::object::RemoteObject;
 use quipu_storage::remote::segment::{SegmentName, SharedId};
 use quipu_storage::remote::store::{ObjectStore, RemoteError, RemoteResult};
+use quipu_storage::remote::upload::Uploaded;
 
 use crate::inventory::candidates::{Candidates, usable_below};
 use crate::inventory::listing::Listing;
 use crate::inventory::manifests::{PAGE_KEYS, ReadManifest};
 use crate::restore::choice::{Choice, Deletion};
-use crate::restore::overlap::with_uncovered;
+use crate::restore::overlap::{uncovered, with_uncovered};
 
 /// The shared objects from before a manifest that are read, since their uploads may have been slow.
 const SLOW_UPLOADS: usize = 100;
@@ -127,7 +128,7 @@ impl<'a> Adoption<'a> {
                 && is_fillable(&log)
                 && name.end <= usable_below(self.image.remote(), log, name.id.generation)
         };
-        let shared: Vec<SharedId> = self.listing.unnamed_shared.iter().copied().collect();
+        let shared: Vec<SharedId> = self.listing.shared_with_unnamed().collect();
         let mut candidates = Candidates::new(self.store, self.owner, self.now);
         candidates.collect(&self.listing, &shared, is_wanted)?;
 
@@ -157,7 +158,7 @@ impl<'a> Adoption<'a> {
         let is_in_time = |generation, seen| {
             generation == self.generation && bound.is_none_or(|bound| seen < bound)
         };
-        let all = self.listing.unnamed_shared.iter().copied();
+        let all = self.listing.shared_with_unnamed();
         let shared: Vec<SharedId> = all.filter(|id| is_in_time(id.generation, id.seen)).collect();
         let first = shared.partition_point(|id| id.seen < from).saturating_sub(SLOW_UPLOADS);
 
@@ -215,7 +216,7 @@ impl<'a> Adoption<'a> {
             let from = self.image.remote().log(*log).and_then(|own| joint(own, remote));
             for segment in from.into_iter().flat_map(|from| remote.segments.after(from)) {
                 if let Some(found) = catalog.described(segment) {
-                    change(&mut self.image, *log, RemoteChange::adding(found));
+                    add_later(&mut self.image, *log, found, None);
                 }
             }
             continued.insert(*log);
@@ -345,6 +346,24 @@ fn joint(own: &RemoteLog, later: &RemoteLog) -> Option<Offset> {
         from = Some(start).filter(|start| (later.start..from).contains(start))?;
     }
     Some(from)
+}
+
+/// Adds a segment of a later manifest. Those overlap while a compacted log is uploaded anew, so the
+/// segments that alone have earlier records stay, unless one is known to be `missing`.
+pub(super) fn add_later(
+    image: &mut MetadataImage,
+    log: LogId,
+    new: Uploaded,
+    missing: Option<SegmentName>,
+) {
+    let catalog = image.remote();
+    let earlier = catalog.log(log).into_iter().flat_map(|remote| uncovered(remote, new.segment));
+    let kept = earlier.take_while(|segment| Some(segment.name()) != missing);
+    let kept: Vec<Uploaded> = kept.filter_map(|segment| catalog.described(segment)).collect();
+
+    for found in [new].into_iter().chain(kept) {
+        change(image, log, RemoteChange::adding(found));
+    }
 }
 
 /// Changes a remote log in the metadata of a restore.

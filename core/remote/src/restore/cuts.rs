@@ -3,20 +3,23 @@
 //! Partitions are uploaded at different moments, so some have the commit marker of a transaction and
 //! others do not. Each log ends before its first marker of such a transaction, whose records are then
 //! aborted. That may remove the markers of further transactions, which go the same way.
+//!
+//! A marker that is still missing long after its transaction was lost by the cluster itself, as with
+//! a restored backup. The other logs then keep that transaction, and all that has followed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_base::config::TopicConfig;
-use quipu_base::config::remote::{CLOCK_ERROR_MS, checked_since};
+use quipu_base::config::remote::{CLOCK_ERROR_MS, checked_since, late_after_ms};
 use quipu_metadata::cluster::remote::catalog::RemoteCatalog;
 use quipu_metadata::cluster::remote::remote_log::RemoteLog;
 use quipu_protocol::ids::{LogId, Offset, ProducerId};
-use quipu_protocol::record::commit_link::CommitLink;
 use quipu_protocol::time::Timestamp;
 use quipu_storage::remote::object::{Commit, RemoteObject};
 use quipu_storage::remote::store::{ObjectRange, RemoteError};
 use serde::{Deserialize, Serialize};
 
+use crate::inventory::manifests::ReadManifest;
 use crate::restore::error::RestoreError;
 use crate::restore::source::Source;
 use crate::restore::until::TimeCut;
@@ -27,8 +30,15 @@ const INDEXES_AT_ONCE: usize = 32;
 /// A transaction: its producer with the epoch, and when it began and was decided.
 type TransactionId = ((ProducerId, i16), Timestamp, Timestamp);
 
-/// A commit marker: its partition, its offset, and its link.
-type FoundMarker = (LogId, Offset, CommitLink);
+/// A commit marker with a link.
+#[derive(Clone, Copy)]
+struct FoundMarker {
+    log: LogId,
+    offset: Offset,
+    at: Timestamp,
+    /// The next partition of its transaction.
+    next: LogId,
+}
 
 /// The end of a restored log.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -36,6 +46,19 @@ pub(super) struct Cut {
     pub(super) end: Offset,
     /// No transaction that is open at the end has a record below this offset.
     pub(super) settled_below: Offset,
+    /// The time of the first marker that is left out to keep a transaction whole.
+    pub(super) left_out_since: Option<Timestamp>,
+    /// The committed transactions that this log lacks, and that other logs keep.
+    pub(super) lacked_transactions: usize,
+}
+
+/// The times between which transactions are kept whole.
+#[derive(Clone, Copy)]
+struct Times {
+    /// Transactions that began earlier are not checked.
+    since: Timestamp,
+    /// Transactions that ended earlier lack only markers that the cluster has lost.
+    copied_before: Option<Timestamp>,
 }
 
 /// The newest part of a log.
@@ -65,8 +88,21 @@ pub(super) fn decide(
         tails.insert(log, read_tail(source, log, since, until)?);
     }
 
-    let left_out = cut_partial_transactions(&mut tails, since, &uncopied(source, named));
+    let times = Times { since, copied_before: copied_before(source, until) };
+    let left_out = cut_partial_transactions(&mut tails, times, &uncopied(source, named));
     Ok((tails.into_iter().map(|(log, tail)| (log, tail.cut)).collect(), left_out))
+}
+
+/// Returns the time before which a transaction has had time enough to get all its markers copied.
+/// Only a restore point that the leaders have reported shows that, and only for logs that are read as
+/// far as the manifest has them.
+fn copied_before(source: &Source<'_>, until: Option<Timestamp>) -> Option<Timestamp> {
+    let ReadManifest { head, image, .. } = &source.manifest;
+    let is_reported = image.remote().store.announced.is_some();
+    let is_read = until.is_none_or(|until| until >= head.written_at);
+    let point = image.restore_point(*head).filter(|_| is_reported && is_read)?;
+
+    Some(Timestamp(point.0.saturating_sub(late_after_ms(head.interval_ms))))
 }
 
 /// Returns whether a partition is not expected to have a transaction with these markers: it is deleted,
@@ -76,7 +112,7 @@ fn uncopied<'a>(
     named: &'a RemoteCatalog,
 ) -> impl Fn(LogId, &[FoundMarker]) -> bool + 'a {
     let is_named =
-        |(log, offset, _): &FoundMarker| named.log(*log).is_some_and(|it| *offset < it.end);
+        |marker: &FoundMarker| named.log(marker.log).is_some_and(|it| marker.offset < it.end);
 
     move |log, found| match source.manifest.image.topic_by_id(log.topic) {
         Some(topic) => {
@@ -86,43 +122,70 @@ fn uncopied<'a>(
     }
 }
 
-/// Returns the number of transactions that have lost a marker.
+/// Returns the number of transactions that are left out.
 fn cut_partial_transactions(
     tails: &mut BTreeMap<LogId, Tail>,
-    since: Timestamp,
+    times: Times,
     is_uncopied: &dyn Fn(LogId, &[FoundMarker]) -> bool,
 ) -> usize {
-    let mut markers: BTreeMap<TransactionId, Vec<FoundMarker>> = BTreeMap::new();
-    for (log, tail) in tails.iter() {
-        for commit in &tail.commits {
-            if let Some((id, link)) = id_of(commit).zip(commit.link).filter(|(id, _)| id.1 >= since)
-            {
-                markers.entry(id).or_default().push((*log, commit.offset, link));
+    let mut markers = markers_since(tails, times.since);
+    let mut partial = Vec::new();
+
+    for (id, found) in &markers {
+        let logs: BTreeSet<LogId> = found.iter().map(|marker| marker.log).collect();
+        let is_missing = |log: &LogId| {
+            !logs.contains(log)
+                && !is_uncopied(*log, found)
+                && !tails.get(log).is_some_and(|tail| tail.may_have(id))
+        };
+        let missing: BTreeSet<LogId> = found.iter().map(|it| it.next).filter(is_missing).collect();
+
+        let (_, _, decided) = *id;
+        let ended = found.iter().map(|marker| marker.at).fold(decided, Ord::max);
+        let is_old = times.copied_before.is_some_and(|before| ended < before);
+
+        for log in missing {
+            match tails.get_mut(&log).filter(|_| is_old) {
+                Some(tail) => tail.cut.lacked_transactions += 1,
+                None => partial.push(*id),
             }
         }
     }
-
-    let is_whole = |id: &TransactionId, found: &[FoundMarker]| {
-        let logs: BTreeSet<LogId> = found.iter().map(|(log, ..)| *log).collect();
-        let mut missing = found.iter().map(|(.., link)| link.next).filter(|it| !logs.contains(it));
-
-        missing
-            .all(|log| is_uncopied(log, found) || tails.get(&log).is_some_and(|it| it.may_have(id)))
-    };
-    let partial = markers.iter().filter(|(id, found)| !is_whole(id, found));
-    let mut partial: Vec<TransactionId> = partial.map(|(id, _)| *id).collect();
 
     let mut count = 0;
     while let Some(id) = partial.pop() {
         let Some(found) = markers.remove(&id) else { continue };
         count += 1;
 
-        for (log, offset, _) in found {
+        for FoundMarker { log, offset, at, .. } in found {
             let tail = tails.get_mut(&log).expect("its marker was found there");
+
+            tail.cut.left_out_since = tail.cut.left_out_since.into_iter().chain([at]).min();
             partial.extend(tail.end_at(offset).iter().filter_map(id_of));
         }
     }
     count
+}
+
+/// Returns the markers of each transaction that began at a time or later.
+fn markers_since(
+    tails: &BTreeMap<LogId, Tail>,
+    since: Timestamp,
+) -> BTreeMap<TransactionId, Vec<FoundMarker>> {
+    let mut markers: BTreeMap<TransactionId, Vec<FoundMarker>> = BTreeMap::new();
+
+    for (log, tail) in tails {
+        for commit in &tail.commits {
+            let Some((id, link)) = id_of(commit).zip(commit.link) else { continue };
+
+            if link.started >= since {
+                let Commit { offset, at, .. } = *commit;
+                let marker = FoundMarker { log: *log, offset, at, next: link.next };
+                markers.entry(id).or_default().push(marker);
+            }
+        }
+    }
+    markers
 }
 
 fn id_of(commit: &Commit) -> Option<TransactionId> {
@@ -160,7 +223,7 @@ fn read_tail(
 
     loop {
         let remote = source.log(log).expect("a copied log");
-        let cut = Cut { end, settled_below: end };
+        let cut = Cut { end, settled_below: end, left_out_since: None, lacked_transactions: 0 };
         let unknown_until = remote.deleted_until;
         let mut tail = Tail { start, cut, commits: Vec::new(), unknown_until };
 

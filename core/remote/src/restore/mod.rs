@@ -22,7 +22,7 @@ mod until;
 use std::collections::BTreeMap;
 
 use quipu_base::config::TopicConfig;
-use quipu_base::config::remote::{compaction_lag_ms, late_after_ms};
+use quipu_base::config::remote::compaction_lag_ms;
 use quipu_metadata::cluster::image::{MetadataImage, Topic};
 use quipu_metadata::cluster::remote::remote_log::{Purpose, RemoteLog};
 use quipu_metadata::cluster::topic_names::CLUSTER_METADATA;
@@ -92,7 +92,10 @@ impl<'a> Restore<'a> {
             return Err(RestoreError::NoSuchTopic(name.clone()));
         }
 
-        let mut report = first_report(&choice, &options);
+        let newest = choice.later.last().unwrap_or(&choice.manifest).head.written_at;
+        let wanted = options.until.unwrap_or(newest).min(newest);
+
+        let mut report = first_report(&choice);
         let ReadManifest { id, head, image: named } = choice.manifest;
         let mut source = Source {
             store,
@@ -106,6 +109,14 @@ impl<'a> Restore<'a> {
         let cuts;
         (cuts, report.partial_transactions) =
             cuts::decide(&mut source, named.remote(), options.until)?;
+
+        let is_restored = |log: &LogId| {
+            let topic = source.manifest.image.topic_by_id(log.topic);
+            topic.is_some_and(|topic| is_wanted(&options, &topic.name))
+        };
+        let restored = cuts.iter().filter(|(log, _)| is_restored(log));
+        let whole_until = restored.filter_map(|(_, cut)| cut.left_out_since).fold(wanted, Ord::min);
+        report.lower_restore_point(whole_until, wanted);
 
         report.unreadable_later = adopted.unreadable;
         report.unnamed_topics = adopted.unnamed_topics;
@@ -264,6 +275,7 @@ impl<'a> Restore<'a> {
         let start = if from > remote.start { remote.start } else { ending.start };
         restored.offsets = Some(start.min(cut.end)..cut.end);
         restored.left_out = (remote.end - cut.end).unsigned_abs();
+        restored.lacked_transactions = cut.lacked_transactions;
         restored.lost = self.lost_below(log, from).into_iter().chain(lost).collect();
         restored.is_compacted_later = config.compacts && self.is_uploaded_later(&remote, &cut);
         restored.is_expired = self.is_expired(&config, &remote, &cut);
@@ -351,25 +363,21 @@ fn is_wanted(options: &RestoreOptions, topic: &str) -> bool {
 }
 
 /// Returns what the report says of the manifest.
-fn first_report(choice: &Choice, options: &RestoreOptions) -> RestoreReport {
+fn first_report(choice: &Choice) -> RestoreReport {
     let ReadManifest { head, image, .. } = &choice.manifest;
     let last = choice.later.last().unwrap_or(&choice.manifest);
-    let wanted = options.until.unwrap_or(last.head.written_at).min(last.head.written_at);
-    let restore_point = last.image.restore_point(last.head).map(|point| point.min(wanted));
-    let late_ms = late_after_ms(head.interval_ms);
     let next = choice.later.first();
 
     RestoreReport {
         cluster_id: image.cluster_id().map(str::to_owned),
         written_at: head.written_at,
         interval_ms: head.interval_ms,
-        restore_point,
+        restore_point: last.image.restore_point(last.head),
         protections: image.former_protections(),
         changed_until: next
             .filter(|it| it.image.differs_in_rules(image))
             .map(|it| it.head.written_at),
         precedes_deletion: choice.deletion.is_some(),
-        is_late: restore_point.is_some_and(|point| wanted.0.saturating_sub(point.0) > late_ms),
         defaults: image.has_settings().then(|| image.restored_defaults()),
         brokers: image.former_size(),
         damaged_manifests: choice.damaged.clone(),

@@ -1,12 +1,14 @@
-//! Joins an object to a remote log, if it begins within the last ones.
+//! Joins an object to a remote log, if it begins within those that the log has.
 //!
 //! An upload begins within the one before if a deletion has overtaken that, or if an unclean election
 //! has replaced its last records. Only in the first case do the objects have the same records.
 
 use quipu_metadata::cluster::remote::catalog::RemoteCatalog;
+use quipu_metadata::cluster::remote::remote_log::RemoteLog;
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
 use quipu_storage::remote::keys::Owner;
 use quipu_storage::remote::object::RemoteObject;
+use quipu_storage::remote::segment::RemoteSegment;
 use quipu_storage::remote::store::{ObjectStore, RemoteResult};
 use quipu_storage::remote::upload::Uploaded;
 
@@ -24,9 +26,7 @@ pub(super) fn with_uncovered(
     let mut all = vec![new];
     let mut last = new.segment;
 
-    while let Some(earlier) = remote.segments.after(last.id.base).next()
-        && remote.would_uncover(&last)
-    {
+    for earlier in uncovered(remote, new.segment) {
         match catalog.described(earlier) {
             Some(found) if continues(store, &object(earlier), &object(last))? => all.push(found),
             _ => return Ok(None),
@@ -34,6 +34,19 @@ pub(super) fn with_uncovered(
         last = earlier;
     }
     Ok(Some(all))
+}
+
+/// Returns the segments that a new one would take out of a log although they alone have earlier
+/// records, the last one first.
+pub(super) fn uncovered(
+    remote: &RemoteLog,
+    new: RemoteSegment,
+) -> impl Iterator<Item = RemoteSegment> + '_ {
+    let earlier = |later: &RemoteSegment| {
+        remote.segments.after(later.id.base).next().filter(|_| remote.would_uncover(later))
+    };
+
+    std::iter::successors(earlier(&new), earlier)
 }
 
 /// Returns whether two objects are of one history. Logs with the same leader epoch at an offset are

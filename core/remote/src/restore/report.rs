@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use quipu_base::config::remote::late_after_ms;
 use quipu_protocol::ids::Offset;
 use quipu_protocol::time::Timestamp;
 use quipu_storage::remote::store::RemoteError;
@@ -62,6 +63,8 @@ pub struct RestoredPartition {
     pub offsets: Option<Range<Offset>>,
     /// The offsets after those that the objects have, too.
     pub left_out: u64,
+    /// The committed transactions from before the restore point that it lacks, and other partitions have.
+    pub lacked_transactions: usize,
     /// Whether it was compacted after the chosen time, so that keys of that time may be missing.
     pub is_compacted_later: bool,
     /// The offsets whose objects are missing or damaged.
@@ -82,6 +85,14 @@ pub struct LostRange {
 }
 
 impl RestoreReport {
+    /// Lowers the restore point to a time. `wanted` is the time for which the restore was asked.
+    pub(super) fn lower_restore_point(&mut self, to: Timestamp, wanted: Timestamp) {
+        let late_ms = late_after_ms(self.interval_ms);
+
+        self.restore_point = self.restore_point.map(|point| point.min(to));
+        self.is_late = self.restore_point.is_some_and(|it| wanted.0.saturating_sub(it.0) > late_ms);
+    }
+
     /// Returns whether every object that was needed could be read.
     pub fn is_intact(&self) -> bool {
         self.damaged_manifests.is_empty() && self.partitions.iter().all(|it| it.lost.is_empty())
@@ -93,6 +104,6 @@ impl RestoreReport {
             && !self.is_late
             && self.unnamed_topics.is_empty()
             && self.unreadable_later.is_empty()
-            && self.partitions.iter().all(|it| !it.is_uncopied)
+            && self.partitions.iter().all(|it| !it.is_uncopied && it.lacked_transactions == 0)
     }
 }

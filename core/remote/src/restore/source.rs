@@ -12,10 +12,11 @@ use quipu_storage::remote::keys::Owner;
 use quipu_storage::remote::object::RemoteObject;
 use quipu_storage::remote::segment::RemoteSegment;
 use quipu_storage::remote::store::ObjectStore;
+use quipu_storage::remote::upload::Uploaded;
 
 use crate::inventory::candidates::usable_below;
 use crate::inventory::manifests::ReadManifest;
-use crate::restore::adoption::change;
+use crate::restore::adoption::{add_later, change};
 use crate::restore::choice;
 use crate::restore::error::RestoreError;
 
@@ -32,6 +33,14 @@ pub(super) struct Source<'a> {
     pub(super) is_newest: bool,
     /// The catalog of the newest manifest, once an object was missing.
     pub(super) later: Option<RemoteCatalog>,
+}
+
+/// What has taken the place of a segment.
+#[derive(Default)]
+struct Replacement {
+    /// The start of the log, if its first records are deleted.
+    start: Option<Offset>,
+    segments: Vec<Uploaded>,
 }
 
 impl Source<'_> {
@@ -61,35 +70,40 @@ impl Source<'_> {
             self.later = newest.map(|manifest| manifest.image.remote().clone());
         }
 
-        for replacement in self.replacements(log, &segment).unwrap_or_default() {
-            change(&mut self.manifest.image, log, replacement);
+        let Replacement { start, segments } = self.replacement(log, &segment).unwrap_or_default();
+        let image = &mut self.manifest.image;
+
+        if let Some(start) = start {
+            change(image, log, RemoteChange::RaiseStart(start, Timestamp(i64::MAX)));
+        }
+        for found in segments {
+            add_later(image, log, found, Some(segment.name()));
         }
         Ok(!names(self.log(log)))
     }
 
-    /// Returns the changes that the newest catalog has for the offsets of a segment.
-    fn replacements(&self, log: LogId, segment: &RemoteSegment) -> Option<Vec<RemoteChange>> {
+    /// Returns what the newest catalog has for the offsets of a segment.
+    fn replacement(&self, log: LogId, segment: &RemoteSegment) -> Option<Replacement> {
         let later = self.later.as_ref()?;
         let offsets = self.log(log)?.offsets_of(segment);
         let limit = usable_below(later, log, self.manifest.id.generation);
-        let deletion = |start: Offset| RemoteChange::RaiseStart(start, Timestamp(i64::MAX));
 
         let Some(remote) = later.log(log) else {
-            let end = self.log(log)?.end;
-            return (self.is_newest && offsets.end <= limit).then(|| vec![deletion(end)]);
+            let deletion = Replacement { start: Some(self.log(log)?.end), segments: Vec::new() };
+            return (self.is_newest && offsets.end <= limit).then_some(deletion);
         };
         if offsets.end > limit || remote.segments.contains(segment.name()) {
             return None;
         }
 
-        let start = (remote.start > offsets.start).then(|| deletion(remote.start.min(offsets.end)));
+        let start = (remote.start > offsets.start).then(|| remote.start.min(offsets.end));
         if start.is_some() && !self.is_newest {
             return None;
         }
 
         let others = remote.segments.after(offsets.start);
         let others = others.take_while(|other| other.id.base < offsets.end && other.end <= limit);
-        let others = others.filter_map(|other| later.described(other)).map(RemoteChange::adding);
-        Some(start.into_iter().chain(others).collect())
+        let segments = others.filter_map(|other| later.described(other)).collect();
+        Some(Replacement { start, segments })
     }
 }

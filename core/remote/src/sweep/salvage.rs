@@ -49,7 +49,7 @@ pub(super) fn run(
                 && name.id.base < usable_for(catalog, log, lack, name)
         })
     };
-    let shared: Vec<SharedId> = listing.unnamed_shared.iter().copied().collect();
+    let shared: Vec<SharedId> = listing.shared_with_unnamed().collect();
     let mut candidates = Candidates::new(writer.store, writer.order.claim.owner, writer.order.now);
     candidates.collect(listing, &shared, is_wanted)?;
 
