@@ -163,9 +163,15 @@ fn without_leader(
              or declare them replaced"
         )),
         _ if isr.is_empty() && absent.is_empty() => Some(format!(
-            "no leader, although its brokers {all} run: none is known to have all records. If they \
-             run on empty or older directories, start them on the newest ones. If those are lost \
-             for good, {unclean}"
+            "no leader, although its brokers {all} run: none is known to have all records. After a \
+             start, wait a minute while they compare their logs. If they run on empty or older \
+             directories, start them on the newest ones. If those are lost for good, {unclean}"
+        )),
+        // An election needs a running replica.
+        _ if isr.is_empty() && absent.len() == p.replica_nodes.len() => Some(format!(
+            "no leader. Start its brokers {all}: one that has all records leads it. If those are lost \
+             for good, run `quipu cluster reassign --from {}`; then {unclean}",
+            absent[0]
         )),
         _ if isr.is_empty() => Some(format!(
             "no leader. Start its brokers {}: one that has all records leads it. If those are lost \

@@ -87,7 +87,8 @@ fn of_cluster(problem: &Problem) -> Option<(Vec<i32>, String)> {
             });
             let text = format!(
                 "the copies in the remote storage are late: {lacks}, although \
-                 quipu.remote.upload.interval.ms is {interval_ms}. Check the store, \
+                 quipu.remote.upload.interval.ms is {interval_ms}. A partition without a leader holds \
+                 them back. If there is none, check the store, \
                  remote.log.manager.copy.max.bytes.per.second and `quipu txn list`"
             );
             (Vec::new(), text)
