@@ -3,7 +3,8 @@
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::Effect;
-use quipu_core::ids::LogId;
+use quipu_core::cluster::image::Topic;
+use quipu_core::ids::{LogId, Offset};
 use quipu_core::storage::ops::StoreOp;
 
 use super::Watch;
@@ -17,7 +18,7 @@ impl Watch {
     pub(super) fn note_tiers(&mut self, scene: &Scene<'_>, effect: &Effect) {
         if let Effect::Store { op: StoreOp::Trim { log, start }, .. } = effect
             && let Some(topic) = scene.broker.image().topic_by_id(log.topic)
-            && !is_tiered(topic)
+            && self.is_deletion(topic, *log, *start)
         {
             self.removed.push((TopicPartition::new(topic.name.as_str(), log.partition), start.0));
         }
@@ -36,10 +37,21 @@ impl Watch {
             let known = self.models[scene.server].logs.get(&log.id()).map_or(0, |it| it.start);
             let topic = scene.broker.image().topic_by_id(log.id().topic);
 
-            if log.start().0 > known && topic.is_some_and(|topic| !is_tiered(topic)) {
+            if log.start().0 > known
+                && topic.is_some_and(|it| self.is_deletion(it, log.id(), log.start()))
+            {
                 self.removed.push((TopicPartition::new(name, log.id().partition), log.start().0));
             }
         }
+    }
+
+    /// Returns whether a new local start deletes records. A follower may take its leader's start before
+    /// it learns that the topic is tiered, so the newest metadata counts too.
+    fn is_deletion(&self, topic: &Topic, log: LogId, start: Offset) -> bool {
+        let tier = self.catalog.as_ref().and_then(|catalog| catalog.newest.tier(log));
+        let is_moved = tier.is_some_and(|tier| tier.start < start && start <= tier.end);
+
+        !is_tiered(topic) && !is_moved
     }
 
     /// Checks the deletions that the sweep of a broker has just asked for.

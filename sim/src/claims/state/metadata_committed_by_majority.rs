@@ -31,6 +31,23 @@ impl MetadataCommittedByMajority {
         MetadataCommittedByMajority { led: vec![None; servers], said: vec![([0; 16], 0); servers] }
     }
 
+    /// Returns the log of the leader in a broker's epoch, if it agrees with the broker's `own` below `high`.
+    fn log_of_leader<'a>(
+        &self,
+        scene: &Scene<'_>,
+        cluster: &Cluster<'a>,
+        own: &LogModel,
+        high: i64,
+    ) -> Option<&'a LogModel> {
+        let epoch = scene.broker.quorum()?.epoch.0;
+        let leader = self.led.iter().position(|led| *led == Some(epoch))?;
+        let log = cluster.models[leader].logs.get(&LogId::METADATA)?;
+
+        let end = cluster.metadata.end();
+        let mut new = own.batches.iter().filter(|batch| batch.base >= end && batch.next <= high);
+        new.all(|batch| log.at(batch.base) == Some(batch)).then_some(log)
+    }
+
     /// Returns up to which offset a broker had reported its metadata log as flushed, before this
     /// effect.
     fn said_before(
@@ -82,7 +99,14 @@ impl Claim for MetadataCommittedByMajority {
         match (effect, log) {
             (Effect::Note(Note::Committed { log: LogId::METADATA, high }), Some(log)) => {
                 let leads = scene.broker.quorum().filter(|quorum| quorum.leads);
-                commits(metadata, log, high.0, leads.map(|quorum| quorum.epoch.0))
+                let leads = leads.map(|quorum| quorum.epoch.0);
+
+                // A follower may learn of a commit before the leader's disk has it, and before it gets
+                // the change of voters by which the leader has counted.
+                commits(metadata, log, high.0, leads).or_else(|why| {
+                    let of_leader = self.log_of_leader(scene, cluster, log, high.0).ok_or(why)?;
+                    commits(metadata, of_leader, high.0, leads)
+                })
             }
             (
                 Effect::Store { op: StoreOp::Truncate { log: LogId::METADATA, to }, .. },
