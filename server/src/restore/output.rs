@@ -184,7 +184,23 @@ fn print_warnings(report: &RestoreReport) {
              registry skips their ids; see \"After a restore\" in docs/guides/schema-registry.md");
     }
     print_expired(report);
+    print_lacks(report);
 
+    for partition in report.partitions.iter().filter(|it| it.is_compacted_later) {
+        say(format_args!(
+            "warning: {}-{} was compacted after that time, and may lack the keys that changed later",
+            partition.topic, partition.partition
+        ));
+    }
+
+    let is_empty = |it: &RestoredPartition| it.offsets.as_ref().is_none_or(Range::is_empty);
+    if report.partitions.iter().all(is_empty) && report.partitions.iter().any(|it| it.left_out > 0)
+    {
+        say("warning: no record is left from before that time");
+    }
+}
+
+fn print_lacks(report: &RestoreReport) {
     for why in &report.unreadable_later {
         say(format_args!("LACKING: the newest records of some partitions: {why}"));
     }
@@ -207,19 +223,6 @@ fn print_warnings(report: &RestoreReport) {
         say(format_args!(
             "LACKING: {topic} has remote.log.copy.disable=true, so it was not copied"
         ));
-    }
-
-    for partition in report.partitions.iter().filter(|it| it.is_compacted_later) {
-        say(format_args!(
-            "warning: {}-{} was compacted after that time, and may lack the keys that changed later",
-            partition.topic, partition.partition
-        ));
-    }
-
-    let is_empty = |it: &RestoredPartition| it.offsets.as_ref().is_none_or(Range::is_empty);
-    if report.partitions.iter().all(is_empty) && report.partitions.iter().any(|it| it.left_out > 0)
-    {
-        say("warning: no record is left from before that time");
     }
 }
 
