@@ -133,9 +133,9 @@ impl Problems {
             format!(
                 "{replica} has lost records that its copy in the remote storage has, and is not \
                  copied any more. If you need them, get them with `quipu restore --topic {topic}` \
-                 first. To begin a new copy, run `quipu topic alter {topic} --config \
-                 remote.log.copy.disable=true`, and once this problem is gone, `quipu topic alter \
-                 {topic} --delete-config remote.log.copy.disable`"
+                 first. To give up the old copy and begin a new one, run `quipu topic alter {topic} \
+                 --config remote.log.copy.disable=true`, and once this problem is gone, `quipu \
+                 topic alter {topic} --delete-config remote.log.copy.disable`"
             )
         });
 

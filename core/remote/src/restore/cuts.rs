@@ -4,8 +4,8 @@
 //! others do not. Each log ends before its first marker of such a transaction, whose records are then
 //! aborted. That may remove the markers of further transactions, which go the same way.
 //!
-//! A marker that is still missing long after its transaction was lost by the cluster itself, as with
-//! a restored backup. The other logs then keep that transaction, and all that has followed it.
+//! If a marker is still missing long after its transaction has ended, the cluster itself has lost it,
+//! as with a restored backup. The other logs then keep that transaction, and all that has followed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -130,6 +130,7 @@ fn cut_partial_transactions(
 ) -> usize {
     let mut markers = markers_since(tails, times.since);
     let mut partial = Vec::new();
+    let mut lacked = Vec::new();
 
     for (id, found) in &markers {
         let logs: BTreeSet<LogId> = found.iter().map(|marker| marker.log).collect();
@@ -145,9 +146,9 @@ fn cut_partial_transactions(
         let is_old = times.copied_before.is_some_and(|before| ended < before);
 
         for log in missing {
-            match tails.get_mut(&log).filter(|_| is_old) {
-                Some(tail) => tail.cut.lacked_transactions += 1,
-                None => partial.push(*id),
+            match is_old && tails.contains_key(&log) {
+                true => lacked.push((*id, log)),
+                false => partial.push(*id),
             }
         }
     }
@@ -163,6 +164,11 @@ fn cut_partial_transactions(
             tail.cut.left_out_since = tail.cut.left_out_since.into_iter().chain([at]).min();
             partial.extend(tail.end_at(offset).iter().filter_map(id_of));
         }
+    }
+
+    // A log does not lack a transaction that the other logs leave out.
+    for (_, log) in lacked.iter().filter(|(id, _)| markers.contains_key(id)) {
+        tails.get_mut(log).expect("a copied log").cut.lacked_transactions += 1;
     }
     count
 }
@@ -314,5 +320,55 @@ impl Tail {
         if time_cut.is_some_and(|it| it.may_end_in(object)) {
             self.end_at(object.segment.id.base);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_protocol::record::commit_link::CommitLink;
+
+    use super::*;
+
+    fn log(partition: i32) -> LogId {
+        LogId { partition, ..LogId::METADATA }
+    }
+
+    /// Returns a log whose commit markers are given by their time and their next partition.
+    fn tail(markers: &[(i64, i32)]) -> Tail {
+        let commit = |(offset, &(at, next))| {
+            let at = Timestamp(at);
+            let link = CommitLink { next: log(next), started: at, decided: at };
+
+            Commit { offset: Offset(offset), at, producer: (ProducerId(1), 0), link: Some(link) }
+        };
+        let end = Offset(10);
+
+        Tail {
+            start: Offset(0),
+            cut: Cut { end, settled_below: end, left_out_since: None, lacked_transactions: 0 },
+            commits: (0..).zip(markers).map(commit).collect(),
+            unknown_until: Timestamp(0),
+        }
+    }
+
+    /// Cuts a log with these markers beside an empty one. Returns the transactions that are left out,
+    /// and those that the empty log lacks.
+    fn check(markers: &[(i64, i32)]) -> (usize, usize) {
+        let mut tails = BTreeMap::from([(log(0), tail(markers)), (log(1), tail(&[]))]);
+        let times = Times { since: Timestamp(0), copied_before: Some(Timestamp(100)) };
+
+        let left_out = cut_partial_transactions(&mut tails, times, &|_, _| false);
+        (left_out, tails[&log(1)].cut.lacked_transactions)
+    }
+
+    #[test]
+    fn old_partial_transaction_is_kept_and_a_recent_one_is_left_out() {
+        assert_eq!(check(&[(50, 1), (150, 1)]), (1, 1));
+    }
+
+    #[test]
+    fn transaction_that_is_left_out_is_not_lacking() {
+        // Partition 2 has no copy, so the log ends before the first marker.
+        assert_eq!(check(&[(40, 2), (50, 1)]), (2, 0));
     }
 }
