@@ -1,5 +1,5 @@
-//! The decisions of `quipu txn abort`: whether a transaction hangs, and the marker that aborts it
-//! (KIP-664). The command line and the simulator both follow them.
+//! The decisions of `quipu txn abort` and `quipu txn commit`: whether a transaction hangs, and the
+//! marker that ends it (KIP-664). The command line and the simulator both follow them.
 //!
 //! A marker names no transaction: it ends whichever its producer has open. So a transaction hangs
 //! only if no coordinator runs it, and it is still open after they have said so. The answers count
@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use quipu_protocol::ids::BrokerId;
+use quipu_protocol::record::control::Outcome;
 use quipu_protocol::wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest,
 };
@@ -31,7 +32,7 @@ const TRANSACTION_STATE: &str = "__transaction_state";
 /// The leader and the leader epoch of some partitions.
 type Leaders = BTreeMap<TopicPartition, (i32, i32)>;
 
-/// Why a transaction must not be aborted.
+/// Why a transaction must not be ended by an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Objection {
     /// A coordinator runs it.
@@ -217,9 +218,13 @@ pub fn describe_producers(of: &TopicPartition) -> DescribeProducersRequest {
     DescribeProducersRequest { topics: vec![topic] }
 }
 
-/// Returns the request that aborts a producer's transaction in one partition, or `None` if its epoch
-/// is invalid.
-pub fn abort_marker(of: &TopicPartition, by: &ProducerState) -> Option<WriteTxnMarkersRequest> {
+/// Returns the request that ends a producer's transaction in one partition, or `None` if its epoch is
+/// invalid.
+pub fn end_marker(
+    of: &TopicPartition,
+    by: &ProducerState,
+    outcome: Outcome,
+) -> Option<WriteTxnMarkersRequest> {
     let topic = WritableTxnMarkerTopic {
         name: of.topic.to_string(),
         partition_indexes: vec![of.partition],
@@ -227,7 +232,7 @@ pub fn abort_marker(of: &TopicPartition, by: &ProducerState) -> Option<WriteTxnM
     let marker = WritableTxnMarker {
         producer_id: by.producer_id,
         producer_epoch: i16::try_from(by.producer_epoch).ok()?,
-        transaction_result: false,
+        transaction_result: outcome == Outcome::Commit,
         topics: vec![topic],
         // It is -1 if no coordinator has written a marker for this producer yet.
         coordinator_epoch: by.coordinator_epoch.max(0),

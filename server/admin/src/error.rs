@@ -460,7 +460,7 @@ pub enum AdminError {
         cause: BrokerError,
     },
 
-    /// A partition has no transaction to abort.
+    /// A partition has no transaction to end.
     #[error("no transaction is open in {partition}")]
     NoOpenTransaction {
         /// The partition.
@@ -484,15 +484,16 @@ pub enum AdminError {
 
     /// Whether a transaction hangs cannot be found out.
     #[error(
-        "a coordinator that did not answer may still run the transaction; --force aborts it anyway"
+        "a coordinator that did not answer may still run the transaction; `quipu txn abort --force` \
+         aborts it anyway"
     )]
     MayStillRun,
 
     /// A coordinator still runs the transaction.
     #[error(
         "the transaction does not hang: its producer can still end it, and the coordinator aborts \
-         it after its timeout of {timeout_s} s; `quipu txn describe {id}` shows it. --force \
-         aborts it in {partition} alone"
+         it after its timeout of {timeout_s} s; `quipu txn describe {id}` shows it. `quipu txn \
+         abort --force` aborts it in {partition} alone"
     )]
     NotHanging {
         /// The timeout of the transaction, in seconds.
@@ -510,7 +511,7 @@ pub enum AdminError {
         epoch: i32,
     },
 
-    /// The abort has failed for now.
+    /// The marker cannot be written for now.
     #[error("{partition}: {cause} Run the command again")]
     AbortInterrupted {
         /// The partition.
@@ -519,8 +520,8 @@ pub enum AdminError {
         cause: BrokerError,
     },
 
-    /// The transaction has ended before the abort.
-    #[error("the transaction in {partition} has just ended by itself; nothing was aborted")]
+    /// The transaction has ended before the operator's marker.
+    #[error("the transaction in {partition} has just ended by itself; nothing was changed")]
     TransactionEnded {
         /// The partition.
         partition: TopicPartition,

@@ -1,11 +1,12 @@
-//! Aborts a transaction in one partition, if no coordinator will end it (KIP-664).
+//! Aborts or commits a transaction in one partition, if no coordinator will end it (KIP-664).
 
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use quipu_client::hanging_check::{HangingCheck, Objection, abort_marker, describe_producers};
+use quipu_client::hanging_check::{HangingCheck, Objection, describe_producers, end_marker};
 use quipu_client::{Target, TopicPartition};
 use quipu_protocol::ids::BrokerId;
+use quipu_protocol::record::control::Outcome;
 use quipu_protocol::wire::messages::describe_producers::{
     DescribeProducersResponse, ProducerState,
 };
@@ -110,7 +111,25 @@ pub async fn abort(
     of: &TopicPartition,
     by: &ProducerState,
 ) -> Result<(), AdminError> {
-    let request = abort_marker(of, by)
+    end(cluster, of, by, Outcome::Abort).await
+}
+
+/// Has the partition's leader write a marker that commits the producer's transaction.
+pub async fn commit(
+    cluster: &Connection,
+    of: &TopicPartition,
+    by: &ProducerState,
+) -> Result<(), AdminError> {
+    end(cluster, of, by, Outcome::Commit).await
+}
+
+async fn end(
+    cluster: &Connection,
+    of: &TopicPartition,
+    by: &ProducerState,
+    outcome: Outcome,
+) -> Result<(), AdminError> {
+    let request = end_marker(of, by, outcome)
         .ok_or(AdminError::InvalidProducerEpoch { epoch: by.producer_epoch })?;
     let r: WriteTxnMarkersResponse = cluster.send(Target::Leader(of.clone()), request).await?;
     let partition = r.markers.iter().flat_map(|m| &m.topics).flat_map(|t| &t.partitions).next();

@@ -56,7 +56,7 @@ pub mod tools;
 mod topic;
 mod topic_output;
 mod txn;
-mod txn_abort;
+mod txn_end;
 mod unregister;
 mod user;
 mod visibility;

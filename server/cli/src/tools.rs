@@ -40,7 +40,7 @@ pub enum Tool {
     /// Show and change consumer groups
     #[command(subcommand)]
     Group(GroupCommand),
-    /// Show transactions, and abort those that hang
+    /// Show transactions, and end those that hang
     #[command(subcommand)]
     Txn(TxnCommand),
     /// Show the cluster and its problems, and change its voters and replicas

@@ -1,4 +1,4 @@
-//! `quipu txn`: lists and describes transactions, and aborts those that hang.
+//! `quipu txn`: lists and describes transactions, and ends those that hang.
 
 use clap::{Args, Subcommand};
 use quipu_admin::error::Partial;
@@ -14,7 +14,7 @@ use crate::moment;
 use crate::names::TransactionName;
 use crate::remote::{Format, Remote, put};
 use crate::table::{printable, table};
-use crate::txn_abort::AbortArgs;
+use crate::txn_end::{AbortArgs, CommitArgs};
 use crate::visibility::note_hidden;
 
 /// The states of a transaction that Kafka stores.
@@ -31,6 +31,8 @@ pub(crate) enum TxnCommand {
     /// Abort a transaction that hangs: its partition has records of it, but no coordinator will end
     /// it
     Abort(AbortArgs),
+    /// Commit a transaction that hangs, if you know that its producer has committed it
+    Commit(CommitArgs),
 }
 
 /// Flags of `quipu txn list`. A transaction is listed if it matches all of them.
@@ -65,6 +67,7 @@ impl TxnCommand {
             TxnCommand::List(args) => list(args).await,
             TxnCommand::Describe(args) => show(args).await,
             TxnCommand::Abort(args) => args.run().await,
+            TxnCommand::Commit(args) => args.run().await,
         }
     }
 }

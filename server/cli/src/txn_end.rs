@@ -1,8 +1,10 @@
-//! `quipu txn abort`: ends a transaction in one partition, if no coordinator will end it (KIP-664).
+//! `quipu txn abort` and `quipu txn commit`: end a transaction in one partition, if no coordinator
+//! will end it (KIP-664).
 
 use clap::Args;
-use quipu_admin::transaction_abort::{abort, check_hanging, find_open};
+use quipu_admin::transaction_abort::{abort, check_hanging, commit, find_open};
 use quipu_client::TopicPartition;
+use quipu_protocol::wire::messages::describe_producers::ProducerState;
 use serde_json::json;
 
 use crate::error::CommandError;
@@ -16,6 +18,33 @@ use crate::remote::{Format, Remote, put};
                   the open transactions of the partition."
 )]
 pub(crate) struct AbortArgs {
+    #[command(flatten)]
+    transaction: Transaction,
+    /// Abort it even if its coordinator still runs it: its other partitions may then be committed
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// Flags of `quipu txn commit`.
+#[derive(Args, Debug)]
+#[command(
+    after_help = "Use this if you know that the producer has committed the transaction, as after \
+                  a restored backup. It commits the records in this partition only, and cannot be \
+                  undone. Without --start-offset, the command names the open transactions of the \
+                  partition."
+)]
+pub(crate) struct CommitArgs {
+    #[command(flatten)]
+    transaction: Transaction,
+    #[command(flatten)]
+    remote: Remote,
+}
+
+// The flags that name an open transaction. Clap would show a doc comment in the help.
+#[derive(Args, Debug)]
+struct Transaction {
     /// The topic
     #[arg(short, long)]
     topic: String,
@@ -25,44 +54,58 @@ pub(crate) struct AbortArgs {
     /// The offset of the transaction's first record in the partition
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     start_offset: Option<i64>,
-    /// Abort it even if its coordinator still runs it: its other partitions may then be committed
-    #[arg(long)]
-    force: bool,
-    #[command(flatten)]
-    remote: Remote,
 }
 
 impl AbortArgs {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let cluster = self.remote.reach().await?;
-        let of = TopicPartition::new(self.topic.as_str(), self.partition);
-        let producer = find_open(&cluster, &of, self.start_offset).await?;
+        let of = self.transaction.partition();
+        let producer = find_open(&cluster, &of, self.transaction.start_offset).await?;
 
         if !self.force {
             check_hanging(&cluster, &of, &producer).await?;
         }
 
         abort(&cluster, &of, &producer).await?;
-        let offset = producer.current_txn_start_offset;
-        let id = producer.producer_id;
-        let epoch = producer.producer_epoch;
-
-        match self.remote.format {
-            Format::Json => put(json!({
-                "topic": &*of.topic,
-                "partition": of.partition,
-                "start_offset": offset,
-                "producer_id": id,
-                "producer_epoch": epoch,
-            })),
-            Format::Text => {
-                put(format!(
-                    "aborted the transaction at offset {offset} of {of}, of producer {id} in \
-                     epoch {epoch}"
-                ));
-            }
-        }
-
+        report(self.remote.format, "aborted", &of, &producer);
         Ok(())
+    }
+}
+
+impl CommitArgs {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
+        let cluster = self.remote.reach().await?;
+        let of = self.transaction.partition();
+        let producer = find_open(&cluster, &of, self.transaction.start_offset).await?;
+
+        check_hanging(&cluster, &of, &producer).await?;
+        commit(&cluster, &of, &producer).await?;
+        report(self.remote.format, "committed", &of, &producer);
+        Ok(())
+    }
+}
+
+impl Transaction {
+    fn partition(&self) -> TopicPartition {
+        TopicPartition::new(self.topic.as_str(), self.partition)
+    }
+}
+
+fn report(format: Format, verb: &str, of: &TopicPartition, producer: &ProducerState) {
+    let offset = producer.current_txn_start_offset;
+    let id = producer.producer_id;
+    let epoch = producer.producer_epoch;
+
+    match format {
+        Format::Json => put(json!({
+            "topic": &*of.topic,
+            "partition": of.partition,
+            "start_offset": offset,
+            "producer_id": id,
+            "producer_epoch": epoch,
+        })),
+        Format::Text => put(format!(
+            "{verb} the transaction at offset {offset} of {of}, of producer {id} in epoch {epoch}"
+        )),
     }
 }

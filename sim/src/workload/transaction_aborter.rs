@@ -1,9 +1,10 @@
 //! An operator who takes every open transaction for one that hangs, and runs `quipu txn abort` on it.
 //! The decisions are those of the command line, and the claims about transactions judge them.
 
-use quipu_client::hanging_check::{HangingCheck, Objection, abort_marker, describe_producers};
+use quipu_client::hanging_check::{HangingCheck, Objection, describe_producers, end_marker};
 use quipu_client::{Event, Target, TopicPartition, metadata_of};
 use quipu_core::ids::BrokerId;
+use quipu_core::record::control::Outcome;
 use quipu_core::wire::Response;
 use quipu_core::wire::messages::describe_producers::ProducerState;
 use serde::{Deserialize, Serialize};
@@ -95,7 +96,7 @@ impl TransactionAborter {
         if check.hangs() {
             env.say(|| format!("aborts {producer:?} in {of}"));
 
-            let request = abort_marker(of, &producer)?.into();
+            let request = end_marker(of, &producer, Outcome::Abort)?.into();
             self.asked.ask(env, None, Target::Leader(of.clone()), request);
             return Some(Stage::Abort);
         }

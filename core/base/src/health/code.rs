@@ -165,7 +165,7 @@ codes! {
         "Start its broker, or wait until it has caught up.";
     /// After a recovery, a transaction is open that no coordinator knows.
     TransactionHangs: "transaction_hangs", Critical,
-        "End it with `quipu txn abort`.";
+        "Read its records, and end it with `quipu txn abort` or `quipu txn commit`.";
     /// After a recovery, a group has committed an offset of records that the partition lacks.
     OffsetBeyondLog: "offset_beyond_log", Critical,
         "Move it back with `quipu group reset-offsets`.";

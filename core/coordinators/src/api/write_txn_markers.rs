@@ -1,5 +1,5 @@
 //! WriteTxnMarkers: the end of a transaction is written to its partitions. The request comes from
-//! the transaction's coordinator, or from an operator who aborts a transaction that hangs.
+//! the transaction's coordinator, or from an operator who ends a transaction that hangs.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -123,8 +123,9 @@ impl Coordinators {
         if let Some(first_offset) = other {
             node.step.warn(partition.line(format!(
                 "{partition}: the transaction at offset {first_offset} stays open. Its coordinator \
-                 commits another one of that producer, because their logs are from different \
-                 times. End it with `quipu txn abort`"
+                 seems to commit another one of that producer, because their logs are from \
+                 different times. Read its records, and end it with `quipu txn abort` or `quipu \
+                 txn commit`"
             )));
             return Ok(log);
         }

@@ -2,7 +2,7 @@
 //!
 //! A marker ends whatever its producer has open. But the restored logs of a coordinator and of a
 //! partition may be from different times, so the open transaction may be an earlier or a later one,
-//! which its producer has aborted. That transaction stays open, and health names it.
+//! which its producer has aborted. That transaction stays open until an operator ends it.
 
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ use crate::runtime::node::Node;
 use crate::transaction::{Markers, Transactions, Verdict};
 
 /// How far the clocks of a coordinator and of a partition's replica may differ, in milliseconds.
-const CLOCK_ERROR_MS: i64 = 500;
+const MAX_SKEW_MS: i64 = 500;
 
 /// Returns the time from the start to the decision of a committed transaction, if its producer is
 /// from before a recovery.
@@ -55,8 +55,8 @@ pub(crate) fn other_transaction(
     let is_restored = node.replicas.found().has_begun_on_copy()
         && local.epochs().of(newest.last_offset).is_some_and(|epoch| epoch < recovered_in);
 
-    let is_earlier = open.at.0 < lasted.start.0.saturating_sub(CLOCK_ERROR_MS);
-    let is_later = open.at.0 > lasted.end.0.saturating_add(CLOCK_ERROR_MS);
+    let is_earlier = open.at.0 < lasted.start.0.saturating_sub(MAX_SKEW_MS);
+    let is_later = open.at.0 > lasted.end.0.saturating_add(MAX_SKEW_MS);
 
     (!raises_epoch && is_restored && (is_earlier || is_later)).then_some(open.first_offset)
 }

@@ -3,6 +3,8 @@
 use quipu_log::replica::messages::Incarnation;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_step::interface::{Caller, Input, ProduceTopic, Request};
+use quipu_step::peer::commit_details::CommitDetails;
+use quipu_step::peer::frames;
 use quipu_step::peer::handshake::{Me, PeerIdentity, SPEAKS};
 use quipu_step::peer::message::{PeerMessage, RequestId};
 
@@ -10,9 +12,14 @@ use super::replicas::{create, leader_of};
 use super::trio::Trio;
 use super::txn_requests::*;
 use crate::ids::{BrokerId, LogId, Offset};
+use crate::time::Timestamp;
+use crate::wire::frame::{RequestHeader, encode_request};
 use crate::wire::messages::unregister_broker::UnregisterBrokerRequest;
+use crate::wire::messages::write_txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+};
 use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ApiKey, ErrorCode, Response};
+use crate::wire::{ApiKey, ErrorCode, Out, Response};
 
 const NONE: ErrorCode = ErrorCode::NONE;
 
@@ -102,6 +109,36 @@ impl World {
         self.trio.run(5_000);
         assert_eq!(error(self.answer(None, to)), NONE);
         late
+    }
+
+    /// Sends the topic's leader a commit of transaction version 2, as after a recovery.
+    fn commit_after_recovery(&mut self, producer_epoch: i16) {
+        let marker = WritableTxnMarker {
+            producer_id: self.by.0,
+            producer_epoch,
+            transaction_result: true,
+            topics: vec![WritableTxnMarkerTopic { name: "t".into(), partition_indexes: vec![0] }],
+            coordinator_epoch: 100,
+            transaction_version: 2,
+        };
+        let api_key = ApiKey::WriteTxnMarkers;
+        let version = frames::version(api_key);
+        let header = RequestHeader { api_key, version, correlation_id: 0, client_id: None };
+
+        let mut out = Out::new();
+        let request = WriteTxnMarkersRequest { markers: vec![marker] }.into();
+        encode_request(&mut out, &header, &request).expect("the request fits its version");
+
+        let leader = self.leader(Some(0));
+        let Me { id: from, incarnation, .. } = self.trio.rigs[(leader + 1) % 3].broker.me();
+        let message = PeerMessage::DetailedMarkers {
+            id: RequestId { run: Incarnation(incarnation), number: 1_000, settled: 0 },
+            frame: frames::joined(out),
+            details: CommitDetails { links: Vec::new(), lasted: Some(Timestamp(1)..Timestamp(2)) },
+        };
+
+        self.trio.rigs[leader].step(Input::Peer { from, message });
+        self.trio.run(1_000);
     }
 
     /// Returns the last stable offset and the log end offset of the topic.
@@ -220,6 +257,17 @@ fn marker_that_arrives_late_does_not_end_the_next_transaction() {
     world.trio.rigs[leader].step(Input::Peer { from, message: late });
     world.trio.run(1_000);
     assert_eq!(world.ends(), (2, 3), "the second transaction is still open");
+}
+
+#[test]
+fn commit_after_a_recovery_ends_only_the_transaction_of_its_epoch() {
+    for (raised_by, ends) in [(1, (2, 2)), (2, (0, 1))] {
+        let mut world = World::new();
+        world.begin(0);
+
+        world.commit_after_recovery(world.by.1 + raised_by);
+        assert_eq!(world.ends(), ends, "the marker raises the epoch by {raised_by}");
+    }
 }
 
 #[test]

@@ -49,10 +49,11 @@ pub(super) async fn mismatches(
 fn hangs(open: &OpenTransaction) -> Finding {
     let TopicPartition { topic, partition } = &open.partition;
     let start = open.producer.current_txn_start_offset;
+    let flags = format!("--topic {topic} --partition {partition} --start-offset {start}");
     let text = format!(
         "{topic}-{partition}: consumers with read_committed stop at offset {start}, because no \
-         coordinator knows the transaction there. End it with `quipu txn abort --topic {topic} \
-         --partition {partition} --start-offset {start}`"
+         coordinator knows the transaction there. Read its records. End it with `quipu txn commit \
+         {flags}` if its producer has committed it, and otherwise with `quipu txn abort {flags}`"
     );
 
     about(&open.partition, Code::TransactionHangs, text)

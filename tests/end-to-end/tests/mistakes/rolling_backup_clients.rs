@@ -126,6 +126,24 @@ fn restored_commit_ends_its_own_transaction_with_old_timestamps() {
 }
 
 #[test]
+fn operator_commits_a_transaction_that_the_coordinator_forgot() {
+    let (mut cluster, voters) = start_cluster();
+    take_backup(&mut cluster, &voters, COORDINATOR);
+
+    let producer = transactional(&cluster);
+    begin(&producer, "first");
+    [LEADER, VOTER].iter().for_each(|id| take_backup(&mut cluster, &voters, *id));
+    producer.commit_transaction(PATIENCE).expect("the transaction is committed");
+
+    restore(&mut cluster, &voters);
+    health_says(&cluster, &THREE, "txn commit --topic orders --partition 0 --start-offset 0");
+    follow_advice(&cluster, "txn commit --topic orders --partition 0 --start-offset 0");
+
+    commit(&transactional(&cluster), "second");
+    assert_committed(&cluster, &["first", "second"]);
+}
+
+#[test]
 fn health_names_a_group_that_would_skip_records() {
     let (mut cluster, voters) = start_cluster();
     let bootstrap = cluster.bootstrap(&THREE);

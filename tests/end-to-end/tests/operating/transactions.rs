@@ -48,6 +48,9 @@ fn only_a_transaction_that_hangs_is_aborted() {
     let abort = [&abort[..], &["--start-offset", "2"]].concat();
     let refused = cluster.quipu(&[1], &abort);
     assert!(refused.code == 1 && refused.text.contains("does not hang"), "{refused:?}");
+    let commit = [&["txn", "commit"], &abort[2..]].concat();
+    let refused = cluster.quipu(&[1], &commit);
+    assert!(refused.code == 1 && refused.text.contains("does not hang"), "{refused:?}");
 
     // The coordinator loses all transactions.
     done(&cluster, &["topic", "delete", "__transaction_state"]);
