@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::config::broker::RESTORED_AT;
 use quipu_base::config::settings::Source;
 use quipu_base::health::status::{BrokerStatus, STATUS};
 use quipu_client::{Address, CallError};
@@ -41,10 +42,11 @@ const DIFFERENCES: &str = "quipu.setting.differences";
 const SCRUB_BEHIND: &str = "quipu.scrub.behind";
 const CLEANUP_PAUSED: &str = "quipu.cleanup.paused";
 const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
-const REPORTED_CONFIGS: [&str; 24] = [
+const REPORTED_CONFIGS: [&str; 25] = [
     STATUS,
     SCRUB_BEHIND,
     CLEANUP_PAUSED,
+    RESTORED_AT,
     DIFFERENCES,
     UNCLAIMED,
     SET_ASIDE,
@@ -96,6 +98,8 @@ pub struct BrokerReport {
     pub is_scrub_behind: bool,
     /// Whether retention and compaction are paused.
     pub is_cleanup_paused: bool,
+    /// When the cluster last began on a backup, if it ever has.
+    pub restored_at_ms: Option<i64>,
     /// Descriptions of its log directories that are offline.
     pub offline_dirs: Vec<String>,
     /// What keeps its remote storage from working.
@@ -171,6 +175,7 @@ impl BrokerReport {
                 .zip(values.get(DISK_RESERVE).and_then(number)),
             is_scrub_behind: words(SCRUB_BEHIND) == "true",
             is_cleanup_paused: words(CLEANUP_PAUSED).eq_ignore_ascii_case("true"),
+            restored_at_ms: words(RESTORED_AT).parse().ok().filter(|at| *at > 0),
             is_stalled: words(STALLED) == "true",
             remote_problems: lines(REMOTE_PROBLEMS),
             offline_dirs: lines(OFFLINE_DIRS),

@@ -484,8 +484,8 @@ pub enum AdminError {
 
     /// Whether a transaction hangs cannot be found out.
     #[error(
-        "a coordinator that did not answer may still run the transaction; `quipu txn abort --force` \
-         aborts it anyway"
+        "a coordinator that did not answer may still run the transaction, so try again once its \
+         broker is back. If it must be aborted now, use `quipu txn abort --force`"
     )]
     MayStillRun,
 

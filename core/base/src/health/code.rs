@@ -163,13 +163,13 @@ codes! {
     /// A replica is out of sync.
     UnderReplicated: "under_replicated", Warning,
         "Start its broker, or wait until it has caught up.";
-    /// After a recovery, a transaction is open that no coordinator knows.
+    /// After a restore or a recovery, a transaction is open that no coordinator knows.
     TransactionHangs: "transaction_hangs", Critical,
         "Read its records, and end it with `quipu txn abort` or `quipu txn commit`.";
-    /// After a recovery, a group has committed an offset of records that the partition lacks.
+    /// After a restore or a recovery, a group has committed an offset of records that the partition lacks.
     OffsetBeyondLog: "offset_beyond_log", Critical,
         "Move it back with `quipu group reset-offsets`.";
-    /// After a recovery, transactions or groups could not be compared with the partitions.
+    /// After a restore or a recovery, transactions or groups could not be compared with the partitions.
     RecoveryUnchecked: "recovery_unchecked", Warning,
         "Run `quipu cluster health` again.";
     /// Not all voters keep up.

@@ -1,10 +1,11 @@
-//! Compares the coordinators with the partitions after a recovery of the quorum, since their logs
-//! may be from different times.
+//! Compares the coordinators with the partitions after a restore or a recovery of the quorum, since
+//! their logs may be from different times.
 //!
-//! This asks for all producers and all groups. So it is done only while the recovery's pause of
-//! retention and compaction lasts.
+//! This asks for all producers and all groups. So it is done only for a day, and while retention and
+//! compaction are paused.
 
 use std::borrow::Cow;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quipu_base::health::code::Code;
 use quipu_base::health::finding::{Finding, finding, partitions};
@@ -12,6 +13,7 @@ use quipu_base::health::problem::Problem;
 use quipu_client::TopicPartition;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
+use crate::broker_reports::BrokerReport;
 use crate::cluster_view::ClusterView;
 use crate::connection::Connection;
 use crate::error::AdminError;
@@ -19,18 +21,20 @@ use crate::hanging_transactions::{self, OpenTransaction};
 use crate::older_status::status_of;
 use crate::truncated_offsets::{self, TruncatedOffset};
 
+/// How long after a restore the logs are compared.
+const COMPARED_FOR: Duration = Duration::from_hours(24);
+
 /// Returns a finding for each transaction that hangs, and each committed offset of lost records.
 pub(super) async fn mismatches(
     cluster: &Connection,
     view: &ClusterView,
     metadata: &MetadataResponse,
 ) -> Vec<Finding> {
-    let mut statuses = view.reports.values().map(status_of);
-    let is_paused = statuses.any(|status| status.problems.contains(&Problem::CleanupPaused));
+    let is_due = view.reports.values().any(|report| may_mismatch(report, SystemTime::now()));
 
     // Without its leader a partition cannot be compared, and health has a problem anyway.
     let is_served = |leader: i32| leader >= 0 && !view.silent.contains_key(&leader);
-    if !is_paused || !partitions(metadata).all(|(_, part)| is_served(part.leader_id)) {
+    if !is_due || !partitions(metadata).all(|(_, part)| is_served(part.leader_id)) {
         return Vec::new();
     }
 
@@ -44,6 +48,14 @@ pub(super) async fn mismatches(
     };
 
     [transactions, offsets].concat()
+}
+
+fn may_mismatch(report: &BrokerReport, now: SystemTime) -> bool {
+    let restored_at = report.restored_at_ms.map(|ms| Duration::from_millis(ms.unsigned_abs()));
+    let since_epoch = now.duration_since(UNIX_EPOCH).unwrap_or_default();
+
+    restored_at.is_some_and(|at| since_epoch < at + COMPARED_FOR)
+        || status_of(report).problems.contains(&Problem::CleanupPaused)
 }
 
 fn hangs(open: &OpenTransaction) -> Finding {
@@ -83,4 +95,14 @@ fn unchecked(what: &str, error: &AdminError) -> Finding {
     let code = if error.is_denial() { Code::NotAuthorized } else { Code::RecoveryUnchecked };
 
     finding(code, Vec::new(), format!("the {what} are not checked after the recovery: {error}"))
+}
+
+#[test]
+fn logs_are_compared_for_a_day_after_a_restore() {
+    let restored = BrokerReport { restored_at_ms: Some(1_000), ..BrokerReport::default() };
+    let after = |hours| UNIX_EPOCH + Duration::from_hours(hours);
+
+    assert!(may_mismatch(&restored, after(23)));
+    assert!(!may_mismatch(&restored, after(25)));
+    assert!(!may_mismatch(&BrokerReport::default(), after(1)));
 }

@@ -143,6 +143,31 @@ fn operator_commits_a_transaction_that_the_coordinator_forgot() {
     assert_committed(&cluster, &["first", "second"]);
 }
 
+/// The metadata does not change between the snapshots, so their restore needs no recovery of the quorum.
+#[test]
+fn commit_in_a_snapshot_spares_a_later_transaction() {
+    let (mut cluster, voters) = start_cluster();
+    let producer = transactional(&cluster);
+    begin(&producer, "first");
+
+    cluster.process(LEADER).pause();
+    producer.commit_transaction(PATIENCE).expect("the commit is decided");
+    take_snapshot(&mut cluster, COORDINATOR);
+    cluster.process(LEADER).resume();
+
+    sleep(BETWEEN_TRANSACTIONS);
+    begin(&producer, "aborted");
+    [LEADER, VOTER].iter().for_each(|id| take_snapshot(&mut cluster, *id));
+    producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
+
+    restore(&mut cluster, &voters);
+    health_says(&cluster, &THREE, "txn abort --topic orders --partition 0 --start-offset 2");
+    follow_advice(&cluster, "txn abort --topic orders --partition 0 --start-offset 2");
+
+    commit(&transactional(&cluster), "second");
+    assert_committed(&cluster, &["first", "second"]);
+}
+
 #[test]
 fn health_names_a_group_that_would_skip_records() {
     let (mut cluster, voters) = start_cluster();
@@ -182,6 +207,13 @@ fn take_backup(cluster: &mut ManualCluster, voters: &str, id: i32) {
     back_up(cluster, id);
     cluster.start(id, &["--voters", voters]);
     cluster.in_sync(&THREE);
+}
+
+/// Copies the directory of a running broker at one moment.
+fn take_snapshot(cluster: &mut ManualCluster, id: i32) {
+    cluster.process(id).pause();
+    back_up(cluster, id);
+    cluster.process(id).resume();
 }
 
 /// Commits the open transaction, and copies the coordinator before the partition has its marker.
