@@ -1,4 +1,4 @@
-//! Keeps a commit from ending another transaction of its producer, after a restore or a recovery.
+//! Keeps a commit from ending another transaction of its producer, after a recovery.
 //!
 //! A marker ends whatever its producer has open. But the restored logs of a coordinator and of a
 //! partition may be from different times, so the open transaction may be an earlier or a later one,
@@ -50,8 +50,9 @@ pub(crate) fn other_transaction(
 
     // Before transaction version 2, only the time tells the transactions of an epoch apart. The
     // copy of a stopped broker has the time of the append. If the producer has written since the
-    // recovery, the commit is for those records.
-    let recovered_in = node.metadata.image().safeguards().lowest_new_epoch();
+    // recovery, the commit is for those records. Copies that need no recovery may only have been
+    // moved, and must then go on without an operator, whatever their clocks say.
+    let recovered_in = node.metadata.image().safeguards().first_leader_epoch();
     let is_restored = node.replicas.found().has_begun_on_copy()
         && local.epochs().of(newest.last_offset).is_some_and(|epoch| epoch < recovered_in);
 

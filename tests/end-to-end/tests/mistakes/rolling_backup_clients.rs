@@ -145,24 +145,18 @@ fn operator_commits_a_transaction_that_the_coordinator_forgot() {
 
 /// The metadata does not change between the snapshots, so their restore needs no recovery of the quorum.
 #[test]
-fn commit_in_a_snapshot_spares_a_later_transaction() {
+fn health_names_a_transaction_after_snapshots() {
     let (mut cluster, voters) = start_cluster();
     let producer = transactional(&cluster);
-    begin(&producer, "first");
-
-    cluster.process(LEADER).pause();
-    producer.commit_transaction(PATIENCE).expect("the commit is decided");
     take_snapshot(&mut cluster, COORDINATOR);
-    cluster.process(LEADER).resume();
 
-    sleep(BETWEEN_TRANSACTIONS);
-    begin(&producer, "aborted");
+    begin(&producer, "first");
     [LEADER, VOTER].iter().for_each(|id| take_snapshot(&mut cluster, *id));
-    producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
+    producer.commit_transaction(PATIENCE).expect("the transaction is committed");
 
     restore(&mut cluster, &voters);
-    health_says(&cluster, &THREE, "txn abort --topic orders --partition 0 --start-offset 2");
-    follow_advice(&cluster, "txn abort --topic orders --partition 0 --start-offset 2");
+    health_says(&cluster, &THREE, "txn commit --topic orders --partition 0 --start-offset 0");
+    follow_advice(&cluster, "txn commit --topic orders --partition 0 --start-offset 0");
 
     commit(&transactional(&cluster), "second");
     assert_committed(&cluster, &["first", "second"]);
