@@ -26,6 +26,11 @@ unsafe extern "C" {
 /// Returns the empty pages of this thread, unless it has done so recently. It is meant for a thread
 /// that has just finished its work.
 pub(crate) fn release() {
+    // jemalloc has a thread for that.
+    if cfg!(feature = "jemalloc") {
+        return;
+    }
+
     let now = Instant::now();
     let Some(last) = LAST_RELEASE.get() else { return LAST_RELEASE.set(Some(now)) };
 

@@ -3,6 +3,7 @@
 /// Files that contain unsafe code, with the reason. It may only make calls that std does not offer.
 pub(crate) const UNSAFE_FILES: &[(&str, &str)] = &[
     ("server/src/free_memory.rs", "it declares a function of mimalloc, which is written in C"),
+    ("server/src/main.rs", "it exports the symbol from which jemalloc reads its options"),
     (
         "tests/tests/wire_memory.rs",
         "a counting allocator measures what decoding allocates, and GlobalAlloc is an unsafe trait",

@@ -53,9 +53,12 @@ pub(crate) fn built_simulator() -> PathBuf {
     target().join("release").join("quipu-sim")
 }
 
-/// Builds the server.
+/// Builds the server. With the profile of the packages, it has their allocator, too.
 pub(crate) fn server(profile: Profile) -> Command {
-    cargo(&["build", "--profile", profile.name(), "--locked", "-p", "quipu"])
+    let mut build = cargo(&["build", "--profile", profile.name(), "--locked", "-p", "quipu"]);
+
+    build.args((profile == Profile::Packaging).then_some("--features=jemalloc"));
+    build
 }
 
 /// Builds the event simulator, and the program whose instructions are counted.

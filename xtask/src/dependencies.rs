@@ -14,6 +14,9 @@ use crate::process::{cargo, output};
 
 const REGISTRY: &str = "registry+https://github.com/rust-lang/crates.io-index";
 
+/// The features of the packaged server, whose dependencies count as well.
+const PACKAGED: &str = "--features=quipu/jemalloc";
+
 /// Crates that our packages must not depend on directly, and why. Other crates may depend on them.
 const NOT_DIRECTLY: [(&str, &str); 6] = [
     ("ahash", "its hasher differs between runs"),
@@ -104,7 +107,7 @@ pub(crate) fn check() -> Result<String, String> {
 }
 
 fn metadata(more: &[&str]) -> Result<Value, String> {
-    let args = [&["metadata", "--format-version", "1", "--locked"], more].concat();
+    let args = [&["metadata", "--format-version", "1", "--locked", PACKAGED], more].concat();
     serde_json::from_str(&output(cargo(&args))?)
         .map_err(|error| format!("cargo metadata cannot be read: {error}"))
 }
