@@ -127,31 +127,23 @@ fn restored_commit_ends_its_own_transaction_with_old_timestamps() {
 
 #[test]
 fn operator_commits_a_transaction_that_the_coordinator_forgot() {
-    let (mut cluster, voters) = start_cluster();
-    take_backup(&mut cluster, &voters, COORDINATOR);
-
-    let producer = transactional(&cluster);
-    begin(&producer, "first");
-    [LEADER, VOTER].iter().for_each(|id| take_backup(&mut cluster, &voters, *id));
-    producer.commit_transaction(PATIENCE).expect("the transaction is committed");
-
-    restore(&mut cluster, &voters);
-    health_says(&cluster, &THREE, "txn commit --topic orders --partition 0 --start-offset 0");
-    follow_advice(&cluster, "txn commit --topic orders --partition 0 --start-offset 0");
-
-    commit(&transactional(&cluster), "second");
-    assert_committed(&cluster, &["first", "second"]);
+    check_commit_by_operator(take_backup);
 }
 
 /// The metadata does not change between the snapshots, so their restore needs no recovery of the quorum.
 #[test]
 fn health_names_a_transaction_after_snapshots() {
+    check_commit_by_operator(|cluster, _, id| take_snapshot(cluster, id));
+}
+
+/// Copies the coordinator before a transaction and the partition during it, and restores the copies.
+fn check_commit_by_operator(copy: fn(&mut ManualCluster, &str, i32)) {
     let (mut cluster, voters) = start_cluster();
     let producer = transactional(&cluster);
-    take_snapshot(&mut cluster, COORDINATOR);
+    copy(&mut cluster, &voters, COORDINATOR);
 
     begin(&producer, "first");
-    [LEADER, VOTER].iter().for_each(|id| take_snapshot(&mut cluster, *id));
+    [LEADER, VOTER].iter().for_each(|id| copy(&mut cluster, &voters, *id));
     producer.commit_transaction(PATIENCE).expect("the transaction is committed");
 
     restore(&mut cluster, &voters);
