@@ -70,7 +70,8 @@ impl Membership {
         if leads || metadata.is_ready() {
             let why = "this data directory is an older copy: another node knows a later run of this \
                        broker. Do not empty it: it may have the only copy of records that were \
-                       acknowledged here. Start the broker again, and follow `quipu cluster health` \
+                       acknowledged here. Start the broker again, with --restored if it is the only \
+                       voter, and follow `quipu cluster health` \
                        (docs/guides/backups.md, \"A node returns after a restore\")";
             return failure::die(metadata, self, step, why.into());
         }

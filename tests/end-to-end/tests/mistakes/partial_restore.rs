@@ -15,6 +15,8 @@ const VOTER: i32 = 1;
 const OBSERVER: i32 = 2;
 const BOTH: [i32; 2] = [VOTER, OBSERVER];
 
+const AWAITS_OBSERVER: &str = "these nodes may have newer metadata: 2. Start them";
+
 #[test]
 fn restored_voter_waits_for_the_observer_and_its_records() {
     let mut cluster = with_waiting_voter();
@@ -37,10 +39,13 @@ fn late_observer_sets_aside_the_records_that_were_given_up() {
     assert!(cluster.log(VOTER).contains("Do not empty it"), "{}", cluster.log(VOTER));
     cluster.process(VOTER).end();
 
-    start(&mut cluster, VOTER, &[]);
-    health_says(&cluster, &BOTH, "once with --recover-quorum");
-    recover(&mut cluster);
-    elect_unclean(&cluster);
+    // Without the flag, the voter would elect itself before it hears the observer, and stop again.
+    cluster.process(OBSERVER).pause();
+    start(&mut cluster, VOTER, &["--restored"]);
+    health_says(&cluster, &[VOTER], AWAITS_OBSERVER);
+    cluster.process(OBSERVER).resume();
+
+    log_says(&mut cluster, VOTER, "is now the only voter");
     cluster.in_sync(&BOTH);
     has(&cluster.bootstrap(&BOTH), TOPIC, 0..30);
 
@@ -101,7 +106,7 @@ fn with_waiting_voter() -> ManualCluster {
     fs::rename(backup, cluster.home(VOTER)).expect("a copy can be moved");
 
     start(&mut cluster, VOTER, &[]);
-    health_says(&cluster, &[VOTER], "these nodes may have newer metadata: 2. Start them");
+    health_says(&cluster, &[VOTER], AWAITS_OBSERVER);
     cluster
 }
 
