@@ -489,6 +489,13 @@ pub enum AdminError {
     )]
     MayStillRun,
 
+    /// The user may not see whether a transaction hangs.
+    #[error(
+        "a coordinator may still run the transaction. To find out, this user needs an ACL for \
+         Describe on its transactional id"
+    )]
+    MayRunUnseen,
+
     /// A coordinator still runs the transaction.
     #[error(
         "the transaction does not hang: its producer can still end it, and the coordinator aborts \

@@ -11,7 +11,7 @@ use quipu_protocol::wire::messages::describe_producers::{
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
 use crate::connection::Connection;
-use crate::error::AdminError;
+use crate::error::{AdminError, BrokerError};
 use crate::log_sizes::leaders;
 use crate::pace::{PARTITIONS_AT_ONCE, Pace};
 use crate::transactions::{self, OPEN, TransactionFilter};
@@ -35,10 +35,12 @@ pub struct Found {
     pub transactions: Vec<OpenTransaction>,
     /// The number of partitions whose leaders have described their producers.
     pub examined: usize,
+    /// Why the first partition that was left out could not be examined.
+    pub omission: Option<AdminError>,
 }
 
-/// Looks for hanging transactions in all partitions that the user may read. A transaction whose
-/// transactional id the user may not describe seems to hang, too.
+/// Looks for hanging transactions in all partitions that the user may read. If the user may describe
+/// neither the cluster nor the id of a running transaction, that one seems to hang, too.
 pub async fn find(cluster: &Connection, metadata: &MetadataResponse) -> Result<Found, AdminError> {
     let leaders = leaders(metadata);
     let mut found = open_in(cluster, &leaders).await;
@@ -54,10 +56,11 @@ pub async fn find(cluster: &Connection, metadata: &MetadataResponse) -> Result<F
         let partition = (open.partition.topic.to_string(), open.partition.partition);
         Some((partition.clone(), *leaders.get(&partition)?))
     });
-    let later = open_in(cluster, &suspects.collect()).await.transactions;
+    let later = open_in(cluster, &suspects.collect()).await;
+    found.omission = found.omission.or(later.omission);
 
     let start = |open: &OpenTransaction| (open.key(), open.producer.current_txn_start_offset);
-    let still_open: BTreeSet<_> = later.iter().map(start).collect();
+    let still_open: BTreeSet<_> = later.transactions.iter().map(start).collect();
     found.transactions.retain(|open| still_open.contains(&start(open)));
     Ok(found)
 }
@@ -110,7 +113,10 @@ async fn open_in(cluster: &Connection, leaders: &BTreeMap<(String, i32), i32>) -
             let target = Target::Broker(BrokerId(leader));
             match cluster.send(target, request(some)).await {
                 Ok(response) => found.add(response),
-                Err(_) => break,
+                Err(error) => {
+                    found.omission.get_or_insert(error);
+                    break;
+                }
             }
         }
     }
@@ -130,8 +136,15 @@ fn request(partitions: &[&(String, i32)]) -> DescribeProducersRequest {
 impl Found {
     fn add(&mut self, response: DescribeProducersResponse) {
         for topic in response.topics {
-            for part in topic.partitions.into_iter().filter(|part| part.error_code.is_none()) {
+            for part in topic.partitions {
                 let partition = TopicPartition::new(topic.name.as_str(), part.partition_index);
+                if let Err(cause) =
+                    BrokerError::check(part.error_code, part.error_message.as_deref())
+                {
+                    self.omission.get_or_insert(AdminError::Producers { partition, cause });
+                    continue;
+                }
+
                 let open = part
                     .active_producers
                     .into_iter()

@@ -70,7 +70,8 @@ pub async fn check_hanging(
         }
     };
 
-    Err(AdminError::Several(vec![cause, AdminError::MayStillRun]))
+    let advice = if cause.is_denial() { AdminError::MayRunUnseen } else { AdminError::MayStillRun };
+    Err(AdminError::Several(vec![cause, advice]))
 }
 
 /// Returns the verdict of one check, or the failure of a request.

@@ -54,8 +54,8 @@ impl Coordinators {
     }
 
     /// Tools take a producer that no coordinator lists for one whose transaction hangs, and abort it. So
-    /// they get an error while a shard of this broker cannot be read. A client that may abort also gets
-    /// one where ACLs would hide a coordinator or a transaction.
+    /// they get an error while a shard of this broker cannot be read. An operator also gets one where
+    /// ACLs would hide a coordinator or a transaction.
     fn why_incomplete(
         &mut self,
         node: &Node,
@@ -73,11 +73,10 @@ impl Coordinators {
         }
 
         let access = node.metadata.access(&from.client);
-        let may_abort = || {
-            access.allows_on_cluster(Operation::Alter)
-                || access.allows_on_cluster(Operation::ClusterAction)
-        };
-        if !may_abort() {
+        let is_operator = [Operation::Describe, Operation::Alter, Operation::ClusterAction]
+            .into_iter()
+            .any(|operation| access.allows_on_cluster(operation));
+        if !is_operator {
             return None;
         }
 

@@ -24,6 +24,16 @@ use crate::truncated_offsets::{self, TruncatedOffset};
 /// How long after a restore the logs are compared.
 const COMPARED_FOR: Duration = Duration::from_hours(24);
 
+/// What is compared, and the ACLs that the user needs for that.
+struct Check {
+    of: &'static str,
+    needs: &'static str,
+}
+
+const TRANSACTIONS: Check =
+    Check { of: "transactions", needs: "Read on all topics and Describe on all transactional ids" };
+const OFFSETS: Check = Check { of: "offsets of groups", needs: "Describe on all groups" };
+
 /// Returns a finding for each transaction that hangs, and each committed offset of lost records.
 pub(super) async fn mismatches(
     cluster: &Connection,
@@ -39,12 +49,15 @@ pub(super) async fn mismatches(
     }
 
     let transactions = match hanging_transactions::find(cluster, metadata).await {
-        Ok(found) => found.transactions.iter().map(hangs).collect(),
-        Err(error) => vec![unchecked("transactions", &error)],
+        Ok(found) => {
+            let omission = found.omission.map(|error| unchecked(&TRANSACTIONS, &error));
+            found.transactions.iter().map(hangs).chain(omission).collect()
+        }
+        Err(error) => vec![unchecked(&TRANSACTIONS, &error)],
     };
     let offsets = match truncated_offsets::find(cluster, metadata).await {
         Ok(found) => found.iter().map(skips_records).collect(),
-        Err(error) => vec![unchecked("offsets of groups", &error)],
+        Err(error) => vec![unchecked(&OFFSETS, &error)],
     };
 
     [transactions, offsets].concat()
@@ -91,10 +104,18 @@ fn about(of: &TopicPartition, code: Code, text: String) -> Finding {
     Finding { partitions, ..finding(code, Vec::new(), text) }
 }
 
-fn unchecked(what: &str, error: &AdminError) -> Finding {
-    let code = if error.is_denial() { Code::NotAuthorized } else { Code::RecoveryUnchecked };
+fn unchecked(check: &Check, error: &AdminError) -> Finding {
+    let Check { of, needs } = check;
 
-    finding(code, Vec::new(), format!("the {what} are not checked after the recovery: {error}"))
+    if error.is_denial() {
+        let text = format!(
+            "not authorized to check the {of} after the restore: this user needs ACLs for {needs}"
+        );
+        return finding(Code::NotAuthorized, Vec::new(), text);
+    }
+
+    let text = format!("the {of} are not checked after the recovery: {error}");
+    finding(Code::RecoveryUnchecked, Vec::new(), text)
 }
 
 #[test]

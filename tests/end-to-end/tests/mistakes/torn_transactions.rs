@@ -17,16 +17,15 @@ fn transaction_that_the_user_may_not_see_is_not_aborted() {
     let mut cluster = ManualCluster::new(1, &[ONE_COORDINATOR]);
     secured::start(&mut cluster, 1, &[]);
     let allow = ["acl", "add", "--allow=operator", "--operation=all", "--topic=*", "--cluster"];
-    for words in [&allow[..], &["topic", "create", TOPIC]] {
-        let told = as_user(&cluster, "admin", words);
-        assert_eq!(told.code, 0, "{told:?}");
-    }
+    as_admin(&cluster, &allow);
+    as_admin(&cluster, &["topic", "create", TOPIC]);
     let producer = transactional(&cluster, &login("admin"));
     begin(&producer, "record 0");
 
     let abort = ["txn", "abort", "--topic", TOPIC, "--partition=0", "--start-offset=0"];
     let refused = as_user(&cluster, "operator", &abort);
     assert!(refused.code == 1 && refused.text.contains("may still run"), "{refused:?}");
+    assert!(!refused.text.contains("--force"), "{refused:?}");
 
     producer.commit_transaction(PATIENCE).expect("the transaction is committed");
     until("the record is read as committed", PATIENCE, || {
@@ -34,6 +33,28 @@ fn transaction_that_the_user_may_not_see_is_not_aborted() {
             .text
             .contains("record 0")
     });
+}
+
+#[test]
+fn health_does_not_judge_transactions_that_the_user_may_not_see() {
+    let mut cluster = ManualCluster::new(1, &[ONE_COORDINATOR]);
+    secured::start(&mut cluster, 1, &["--restored"]);
+    as_admin(&cluster, &["topic", "create", TOPIC]);
+    let producer = transactional(&cluster, &login("admin"));
+    begin(&producer, "record 0");
+
+    let is_checked_with = |acl: &[&str]| {
+        as_admin(&cluster, &[&["acl", "add", "--allow=operator"], acl].concat());
+        let told = as_user(&cluster, "operator", &["cluster", "health"]);
+
+        assert_eq!(told.code, 0, "{told:?}");
+        !told.text.contains("not authorized to check the transactions")
+    };
+
+    let describe = ["--operation=describe", "--operation=describe-configs"];
+    assert!(!is_checked_with(&[&describe[..], &["--topic=*", "--cluster"]].concat()));
+    assert!(!is_checked_with(&["--operation=read", "--topic=*"]));
+    assert!(is_checked_with(&["--operation=describe", "--transactional-id=*"]));
 }
 
 #[test]
@@ -58,6 +79,12 @@ fn salvage_commits_no_aborted_record() {
     // librdkafka reads with read_committed by default.
     let first = read(&cluster.bootstrap(&[1]), TOPIC, 0, Offset::Beginning, 1).pop();
     assert_eq!(first.map(|(_, record)| record), Some(Record::of(0, "committed")));
+}
+
+fn as_admin(cluster: &ManualCluster, words: &[&str]) {
+    let told = as_user(cluster, "admin", words);
+
+    assert_eq!(told.code, 0, "{told:?}");
 }
 
 fn transactional(cluster: &ManualCluster, more: &[(&str, &str)]) -> Sender {
