@@ -1,14 +1,14 @@
 //! The `quipu` binary, and its allocator.
 //!
-//! One thread allocates the memory of a request, and another one, the lane, frees it. The system's
-//! allocator is slow at that.
+//! One thread allocates the memory of a request, and another one, the lane, frees it. Both
+//! allocators are made for that, whichever C library the system has.
 
 use std::process::ExitCode;
 
 use quipu::Linking;
 
 /// mimalloc builds wherever there is a C compiler. It has pages for each thread and size, and a page
-/// with one object in use keeps the room of its largest burst. So memory rises for hours.
+/// with one object in use keeps the room of its largest burst. So memory creeps up.
 #[cfg(not(feature = "jemalloc"))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
