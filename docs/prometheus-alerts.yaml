@@ -441,6 +441,16 @@ groups:
           action: >-
             Read them with `quipu log print`. `quipu cluster health` has the details.
 
+      - alert: QuipuCommitDoubtful
+        expr: quipu_problems{job="quipu",code="commit_doubtful"} > 0
+        for: 5m
+        labels: {severity: info}
+        annotations:
+          health: commit_doubtful
+          summary: "After a restore, an aborted transaction may have been committed ({{ $labels.instance }})."
+          action: >-
+            Check the records at the offset that the broker has logged. `quipu cluster health` has the details.
+
       - alert: QuipuRecordsSetAside
         expr: quipu_problems{job="quipu",code="records_set_aside"} > 0
         for: 1h

@@ -28,6 +28,7 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
     let factor =
         config.settings().get(OFFSETS_FACTOR).map(|_| config.groups.offsets_replication_factor);
     let scrubbed_at = replicas.scrub_progress().completed;
+    let doubtful = replicas.named(coordinators.doubtful_commits());
 
     let all = [
         readiness(metadata, replicas, membership),
@@ -37,6 +38,7 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
         Vec::from_iter(metadata.ignores_acls().then_some(Problem::AclsIgnored)),
         replicas.record_problems(metadata),
         remote.health_problems(metadata, now),
+        Vec::from_iter(doubtful.map(|partitions| Problem::CommitDoubtful { partitions })),
         of_tasks(metadata, replicas, controller, coordinators, now.mono),
     ];
     BrokerStatus {

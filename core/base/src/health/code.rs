@@ -178,6 +178,9 @@ codes! {
     /// A broker has kept records that the cluster lacks.
     RecordsDiverged: "records_diverged", Note,
         "Read them with `quipu log print`.";
+    /// After a restore, a broker may have committed a transaction that its producer had aborted.
+    CommitDoubtful: "commit_doubtful", Note,
+        "Check the records at the offset that the broker has logged.";
     /// Truncated or replaced records are set aside.
     RecordsSetAside: "records_set_aside", Note,
         "Remove them with `quipu log remove` once they are not needed.";

@@ -85,6 +85,8 @@ pub enum Problem {
     AclsIgnored,
     /// A broker has no rack, although others have one.
     RackMissing { broker: i32 },
+    /// After a restore, it may have committed an aborted transaction in each of these partitions.
+    CommitDoubtful { partitions: Vec<NamedPartition> },
 }
 
 impl Problem {
@@ -105,6 +107,7 @@ impl Problem {
             Problem::RecordsLost { .. } => Code::RecordsLost,
             Problem::LeaderLacksRecords { .. } => Code::LeaderLacksRecords,
             Problem::RecordsDiverged { .. } => Code::RecordsDiverged,
+            Problem::CommitDoubtful { .. } => Code::CommitDoubtful,
             Problem::LogsSetAside { .. } => Code::LogsSetAside,
             Problem::RecordsSetAside { .. } => Code::RecordsSetAside,
             Problem::RemoteStorage { .. } => Code::RemoteStorage,
@@ -131,6 +134,7 @@ impl Problem {
             | Problem::DiskFull { led: partitions, .. }
             | Problem::LogFailing { partitions }
             | Problem::LogDamaged { partitions }
+            | Problem::CommitDoubtful { partitions }
             | Problem::CompactionStalled { partitions, .. }
             | Problem::DeadLettersBlocked { partitions, .. }
             | Problem::MoveStalled { partitions, .. } => partitions,

@@ -189,6 +189,13 @@ fn of_records(id: i32, problem: &Problem) -> Option<String> {
         Problem::RecordsDiverged { report, .. } => {
             format!("on broker {id}, {report}. Its next start clears this note")
         }
+        // A note: differing clocks can cause it too, and no command undoes a commit.
+        Problem::CommitDoubtful { partitions } => format!(
+            "in {}, broker {id} has committed a transaction that its producer may have aborted, \
+             because the restored copies may be from different times. Its log names the offset. \
+             Check those records before consumers read them. Its next start clears this note",
+            named(partitions)
+        ),
         Problem::LogsSetAside { paths } => {
             set_aside("logs that may be the only copy of their records", paths)
         }

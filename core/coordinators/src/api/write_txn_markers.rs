@@ -23,8 +23,9 @@ use quipu_step::peer::commit_details::CommitDetails;
 
 use crate::Coordinators;
 use crate::peer_requests::broker_requests::PATIENCE_MS;
+use crate::runtime::decisions;
 use crate::runtime::node::Node;
-use crate::runtime::{decisions, stale_commits};
+use crate::runtime::stale_commits::{self, Mismatch};
 
 /// A marker that is to be written to several partitions.
 struct MarkerOrder<'a> {
@@ -117,17 +118,15 @@ impl Coordinators {
             }
         }
 
-        let other = lasted.and_then(|lasted| {
-            stale_commits::other_transaction(node, log, &marker, raises_epoch, lasted)
-        });
-        if let Some(first_offset) = other {
-            node.step.warn(partition.line(format!(
-                "{partition}: the transaction at offset {first_offset} stays open. Its coordinator \
-                 seems to commit another one of that producer, because their logs are from \
-                 different times. Read its records, and end it with `quipu txn abort` or `quipu \
-                 txn commit`"
-            )));
-            return Ok(log);
+        let mismatch = lasted
+            .and_then(|lasted| stale_commits::mismatch(node, log, &marker, raises_epoch, lasted));
+        if let Some(mismatch) = mismatch {
+            node.step.warn(partition.line(format!("{partition}: {mismatch}")));
+
+            match mismatch {
+                Mismatch::Likely(_) => return Ok(log),
+                Mismatch::Possible(_) => self.doubtful_commits.insert(log),
+            };
         }
 
         // Only the index of aborted transactions is built from the headers of markers.

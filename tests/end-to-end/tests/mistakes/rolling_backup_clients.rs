@@ -4,14 +4,14 @@
 use std::thread::sleep;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quipu_end_to_end::kafka::{PATIENCE, Record, Sender, read, send, sender};
+use quipu_end_to_end::kafka::{PATIENCE, Record, Sender, read, send, sender, until};
 use quipu_end_to_end::manual_cluster::ManualCluster;
 use rdkafka::Offset;
 use rdkafka::producer::Producer;
 
 use super::backups::{back_up, restore};
 use super::forgetful_disks::health_says;
-use super::{SHORT_RECOVERY, THREE, create, done, has, three, write};
+use super::{SHORT_RECOVERY, THREE, create, done, has, log_says, three, write};
 
 const TOPIC: &str = "orders";
 
@@ -136,6 +136,26 @@ fn health_names_a_transaction_after_snapshots() {
     check_commit_by_operator(|cluster, _, id| take_snapshot(cluster, id));
 }
 
+#[test]
+fn health_names_a_commit_that_may_have_ended_an_aborted_transaction() {
+    let (mut cluster, voters) = start_cluster();
+    let producer = transactional(&cluster);
+    begin(&producer, "aborted");
+    [LEADER, VOTER].iter().for_each(|id| take_snapshot(&mut cluster, *id));
+    producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
+
+    sleep(BETWEEN_TRANSACTIONS);
+    begin(&producer, "after the copy");
+    snapshot_coordinator_in_commit(&mut cluster, &producer);
+
+    restore(&mut cluster, &voters);
+    log_says(&mut cluster, LEADER, "the transaction at offset 0 is committed, but");
+    until("health has a note", PATIENCE, || {
+        let told = cluster.quipu(&THREE, &["cluster", "health"]);
+        told.code == 0 && told.text.contains("in orders-0, broker 2 has committed")
+    });
+}
+
 /// Copies the coordinator before a transaction and the partition during it, and restores the copies.
 fn check_commit_by_operator(copy: fn(&mut ManualCluster, &str, i32)) {
     let (mut cluster, voters) = start_cluster();
@@ -212,6 +232,15 @@ fn back_up_coordinator_in_commit(cluster: &mut ManualCluster, voters: &str, prod
 
     [COORDINATOR, LEADER].iter().for_each(|id| cluster.start(*id, &["--voters", voters]));
     cluster.in_sync(&THREE);
+}
+
+/// Commits the open transaction, and takes the coordinator's snapshot before the marker is written.
+fn snapshot_coordinator_in_commit(cluster: &mut ManualCluster, producer: &Sender) {
+    cluster.process(LEADER).pause();
+    producer.commit_transaction(PATIENCE).expect("the commit is decided");
+
+    take_snapshot(cluster, COORDINATOR);
+    cluster.process(LEADER).resume();
 }
 
 /// Runs a command that health has suggested, after which the cluster must be healthy.
