@@ -1,7 +1,9 @@
 """Damage costs only the damaged records, changes no outcome of a transaction, and shows in the exit code."""
 
 import re
+import shutil
 
+import pytest
 from cluster import COPIES, until, value
 from confluent_kafka import ShareConsumer
 from mock_s3 import error, no_fault
@@ -11,20 +13,49 @@ from restores import LACKING, copied, dry_run, restore, wait_for_copy, wait_for_
 SMALL_OBJECTS = "quipu.remote.object.bytes=300000"
 
 
+def fill_three_objects(cluster):
+    for end in (10, 20, 30):
+        cluster.fill("t", range(end - 10, end), cluster.producer(batch_size=1_000_000, linger_ms=1000))
+        wait_for_copy(cluster, t=end)
+
+
+def object_at(bucket, offset):
+    return next(path for path in bucket.segments() if int(path.name[:20]) == offset)
+
+
 def test_a_missing_object_is_reported_and_the_rest_restored(bucket, clusters):
     old = clusters(1, bucket.url, COPIES, SMALL_OBJECTS).start()
     old.create("t", [])
 
-    for end in (10, 20, 30):
-        old.fill("t", range(end - 10, end), old.producer(batch_size=1_000_000, linger_ms=1000))
-        wait_for_copy(old, t=end)
+    fill_three_objects(old)
     old.kill()
-    next(path for path in bucket.segments() if int(path.name[:20]) == 10).unlink()
+    object_at(bucket, 10).unlink()
 
     new = clusters(1, f"{bucket.url}-new")
     assert dry_run(old).returncode == LACKING
     assert "LOST: t-0, offsets 10 to 19" in restore(old, new, code=LACKING)
     assert new.numbers("t") == [*range(10), *range(20, 30)]
+
+
+@pytest.mark.parametrize("offset", [0, 10, 20])
+def test_a_damaged_object_after_the_manifest_is_named(tmp_path, bucket, clusters, offset):
+    cluster = clusters(1, bucket.url, COPIES, SMALL_OBJECTS).start()
+    cluster.create("t", [])
+    wait_for_restore_point(cluster)
+
+    cluster.stop()
+    manifests = bucket.manifests()[0].parent
+    shutil.copytree(manifests, tmp_path / "manifests")
+    fill_three_objects(cluster.start())
+
+    cluster.kill()
+    shutil.rmtree(manifests)
+    shutil.copytree(tmp_path / "manifests", manifests)
+    damaged = object_at(bucket, offset)
+    damaged.write_bytes(damaged.read_bytes().replace(b"0 0", b"0_0"))
+
+    report = dry_run(cluster)
+    assert report.returncode == LACKING and damaged.name in report.stdout, report.stdout
 
 
 def test_a_lost_abort_marker_commits_nothing(bucket, clusters):

@@ -95,7 +95,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     )
     .holds(&[Pytest])
     .requires(requirements::minio)
-    .counts(66),
+    .counts(69),
     waits(
         "manual",
         "the commands of the README and the guides",

@@ -46,7 +46,7 @@ pub(super) struct Adoption<'a> {
     image: MetadataImage,
     /// The names that were made up for topics which no manifest knows.
     unnamed_topics: Vec<String>,
-    /// Why the newest objects could not be used.
+    /// Why objects from after the manifest could not be used.
     unreadable: Vec<RemoteError>,
     /// The deletion before which the cluster is restored.
     deletion: Option<&'a Deletion>,
@@ -186,10 +186,9 @@ impl<'a> Adoption<'a> {
 
         // An upload that has failed its verification was repeated, and another object has its records.
         let catalog = self.image.remote();
-        let is_beyond =
-            |log, name: SegmentName| catalog.log(log).is_none_or(|it| name.end > it.end);
+        let is_replaced = |log, name| catalog.log(log).is_some_and(|it| has_offsets_of(it, name));
         let segments =
-            candidates.damaged.into_iter().filter(|(log, name, _)| is_beyond(*log, *name));
+            candidates.damaged.into_iter().filter(|(log, name, _)| !is_replaced(*log, *name));
         let tables = candidates.damaged_tables.into_iter().filter(|(id, _)| id.seen >= from);
 
         self.unreadable.extend(segments.map(|(.., why)| why).chain(tables.map(|(_, why)| why)));
@@ -325,6 +324,14 @@ impl<'a> Adoption<'a> {
         let replicas = (known..=log.partition as usize).map(|_| vec![BrokerId(0)]).collect();
         self.image.apply(&MetadataRecord::PartitionsAdded { id, replicas });
     }
+}
+
+fn has_offsets_of(remote: &RemoteLog, name: SegmentName) -> bool {
+    let offsets = name.id.base..name.end;
+
+    remote.start <= offsets.start
+        && offsets.end <= remote.end
+        && remote.first_gap(offsets).is_none()
 }
 
 fn why_unjoined(object: &RemoteObject) -> RemoteError {
