@@ -9,6 +9,7 @@ use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,9 @@ use crate::report::{Line, Outcome};
 use crate::step::{Step, Work};
 use crate::step_sources::{are_unchanged, sources};
 use crate::steps;
+
+/// The variable in which the process of a step gets [`commit_of_run`].
+pub(crate) const COMMIT_OF_RUN: &str = "XTASK_COMMIT";
 
 /// The results that count.
 pub(crate) struct ReleaseLog {
@@ -37,7 +41,6 @@ struct Entry {
 impl ReleaseLog {
     /// Reads the file. A line that an interruption has torn is ignored, so its work is done again.
     pub(crate) fn read() -> ReleaseLog {
-        let commit = output(command("git", &["rev-parse", "HEAD"])).ok();
         let mut compared = BTreeMap::new();
         let counts = |entry: &Entry| {
             steps::named(&entry.line.name).is_ok_and(|step| {
@@ -49,7 +52,7 @@ impl ReleaseLog {
         let text = fs::read_to_string(path()).unwrap_or_default();
         let entries = text.lines().filter_map(|line| serde_json::from_str(line).ok());
         let entries = entries.filter(counts).collect();
-        ReleaseLog { commit: commit.map(|hash| hash.trim().into()), entries }
+        ReleaseLog { commit: commit_of_run().map(Into::into), entries }
     }
 
     /// Returns whether the results of a step are kept: its sources are those of the commit.
@@ -148,6 +151,17 @@ fn passed_seeds<'a>(entries: impl Iterator<Item = &'a Entry>) -> BTreeSet<u64> {
         .filter_map(|entry| entry.seeds.clone())
         .flatten()
         .collect()
+}
+
+/// Returns the commit at which the run has begun. Its programs are built from that one, so a result
+/// must not name a later one.
+pub(crate) fn commit_of_run() -> Option<&'static str> {
+    static COMMIT: LazyLock<Option<String>> = LazyLock::new(|| {
+        let head = || output(command("git", &["rev-parse", "HEAD"])).ok();
+        std::env::var(COMMIT_OF_RUN).ok().or_else(head)
+    });
+
+    COMMIT.as_deref().map(str::trim)
 }
 
 fn path() -> PathBuf {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use crate::builds::{Profile, target};
 use crate::process::command;
-use crate::release_log::ReleaseLog;
+use crate::release_log::{COMMIT_OF_RUN, ReleaseLog, commit_of_run};
 use crate::report::{Line, Outcome};
 use crate::schedule::Turn;
 use crate::step::Work;
@@ -42,6 +42,7 @@ fn spawn(turn: Turn<'_>, profile: Profile, output: Output) -> io::Result<Line> {
     let xtask = format!("/proc/{}/exe", std::process::id());
     let mut child = command("nice", &["-n", &turn.niceness.to_string()]);
     child.args([&xtask, "step", name, profile.name()]);
+    child.envs(commit_of_run().map(|commit| (COMMIT_OF_RUN, commit)));
 
     if output == Output::Collected {
         let log = File::create(file(name, "log"))?;
