@@ -57,7 +57,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: quipu}
       containers:
         - name: quipu
-          image: registry.example/quipu:1.0.0
+          image: registry.example/quipu:1.1.0
           command:
             - sh
             - -c

@@ -2,14 +2,14 @@
 
 use std::error::Error;
 
-use quipu_core::cluster::image::MetadataImage;
-use quipu_core::cluster::records::MetadataRecord;
-use quipu_core::cluster::remote::catalog::RemoteRecord;
-use quipu_core::cluster::remote::remote_log::RemoteChange;
-use quipu_core::ids::{LeaderEpoch, LogId, Offset};
-use quipu_core::storage::remote::manifest::Manifest;
-use quipu_core::storage::remote::segment::{RemoteSegment, SegmentId};
-use quipu_core::time::Timestamp;
+use quipu_metadata::cluster::image::MetadataImage;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_metadata::cluster::remote::catalog::RemoteRecord;
+use quipu_metadata::cluster::remote::remote_log::RemoteChange;
+use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
+use quipu_protocol::time::Timestamp;
+use quipu_storage::remote::manifest::Manifest;
+use quipu_storage::remote::segment::{RemoteSegment, SegmentId};
 
 const OBJECTS: i64 = 1_000_000;
 const RECORDS_AN_OBJECT: i64 = 65_000;

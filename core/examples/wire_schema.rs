@@ -4,7 +4,7 @@
 //! the two.
 
 fn main() {
-    for line in quipu_core::wire::schema_lines() {
+    for line in quipu_protocol::wire::schema_lines() {
         println!("{line}");
     }
 }

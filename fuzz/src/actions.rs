@@ -7,7 +7,7 @@
 
 use std::sync::LazyLock;
 
-use quipu_core::wire::ApiKey;
+use quipu_protocol::wire::ApiKey;
 use quipu_sim::attacks::{Form, Twist};
 
 /// The name of the existing topic.

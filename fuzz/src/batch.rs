@@ -2,12 +2,14 @@
 //! consumer can read.
 
 use bytes::Bytes;
-use quipu_core::record::batch::{HEADER_BYTES, LENGTH_OVERHEAD, crc32c};
-use quipu_core::record::check::{CheckContext, CompressionType, TimestampType, TopicRules, check};
-use quipu_core::record::compress::{compress, decompress, demand};
-use quipu_core::record::search::{first_at_or_after, of_max_timestamp};
-use quipu_core::record::{Batch, BatchBuilder, Codec, Records};
-use quipu_core::time::Timestamp;
+use quipu_protocol::record::batch::{HEADER_BYTES, LENGTH_OVERHEAD, crc32c};
+use quipu_protocol::record::check::{
+    CheckContext, CompressionType, TimestampType, TopicRules, check,
+};
+use quipu_protocol::record::compress::{compress, decompress, demand};
+use quipu_protocol::record::search::{first_at_or_after, of_max_timestamp};
+use quipu_protocol::record::{Batch, BatchBuilder, Codec, Records};
+use quipu_protocol::time::Timestamp;
 
 const TERMS: CheckContext = CheckContext {
     now: Timestamp(1_700_000_000_000),

@@ -8,23 +8,23 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quipu_core::cluster::image::MetadataImage;
-use quipu_core::ids::{BrokerId, LogId, Offset};
-use quipu_core::record::batch::crc32c;
-use quipu_core::restore::error::RestoreError;
-use quipu_core::restore::report::RestoreReport;
-use quipu_core::restore::target::Target;
-use quipu_core::restore::{Restore, RestoreOptions};
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::storage::remote::damaged::Remains;
-use quipu_core::storage::remote::keys::{Named, Owner};
-use quipu_core::storage::remote::manifest::Manifest;
-use quipu_core::storage::remote::object::{RemoteObject, download};
-use quipu_core::storage::remote::store::ObjectStore;
-use quipu_core::storage::remote::{owner, shared};
-use quipu_core::time::Timestamp;
+use quipu_metadata::cluster::image::MetadataImage;
+use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::record::batch::crc32c;
+use quipu_protocol::time::Timestamp;
+use quipu_remote::restore::error::RestoreError;
+use quipu_remote::restore::report::RestoreReport;
+use quipu_remote::restore::target::Target;
+use quipu_remote::restore::{Restore, RestoreOptions};
 use quipu_sim::bucket::SimBucket;
 use quipu_sim::scenarios::sample_bucket;
+use quipu_storage::ops::StoreOp;
+use quipu_storage::remote::damaged::Remains;
+use quipu_storage::remote::keys::{Named, Owner};
+use quipu_storage::remote::manifest::Manifest;
+use quipu_storage::remote::object::{RemoteObject, download};
+use quipu_storage::remote::store::ObjectStore;
+use quipu_storage::remote::{owner, shared};
 
 /// The maximum number of changes.
 const CHANGES: usize = 8;

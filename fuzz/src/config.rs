@@ -1,9 +1,9 @@
 //! Fuzzes configs as an operator or a client writes them: a value is refused with a reason, or a
 //! broker and a topic accept it.
 
-use quipu_core::config::broker_table::BROKER_CONFIGS;
-use quipu_core::config::topic_table::TOPIC_CONFIGS;
-use quipu_core::config::{
+use quipu_base::config::broker_table::BROKER_CONFIGS;
+use quipu_base::config::topic_table::TOPIC_CONFIGS;
+use quipu_base::config::{
     BrokerConfig, Settings, TopicConfig, TopicOverrides, validate_overrides, validate_topic,
 };
 

@@ -2,9 +2,9 @@
 //! wrong, or refuses to start and says why.
 
 use bytes::Bytes;
-use quipu_core::disk::Disk;
 use quipu_sim::disk::SimDisk;
 use quipu_sim::scenarios::Solo;
+use quipu_storage::disk::Disk;
 
 use crate::actions::{FORMS, TOPIC};
 use crate::broken_claims;

@@ -6,8 +6,10 @@
 //! there.
 
 use bytes::Bytes;
-use quipu_core::wire::by_id::newest_version;
-use quipu_core::wire::{ApiKey, Out, Request, RequestHeader, decode_request, encode_request, otlp};
+use quipu_protocol::wire::by_id::newest_version;
+use quipu_protocol::wire::{
+    ApiKey, Out, Request, RequestHeader, decode_request, encode_request, otlp,
+};
 
 use crate::round_trip::assert_same;
 

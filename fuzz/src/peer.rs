@@ -4,15 +4,14 @@
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use quipu_core::ids::{LeaderEpoch, Offset};
-use quipu_core::peer::frame::{PREFIX_BYTES, decode, encode};
-use quipu_core::peer::handshake::{HandshakeError, Hello, Reception};
-use quipu_core::peer::message::PeerMessage;
-use quipu_core::peer::stream_prefix;
-use quipu_core::peer::stream_prefix::FRONT;
-use quipu_core::quorum::messages::{Body, Message, QuorumAnswer};
-use quipu_core::record::Batch;
-use quipu_core::record::batch::{HEADER_BYTES, LENGTH_OVERHEAD, crc32c};
+use quipu_metadata::quorum::messages::{Body, Message, QuorumAnswer};
+use quipu_protocol::ids::{LeaderEpoch, Offset};
+use quipu_protocol::record::Batch;
+use quipu_protocol::record::batch::{HEADER_BYTES, LENGTH_OVERHEAD, crc32c};
+use quipu_step::peer::frame::{PREFIX_BYTES, decode, encode};
+use quipu_step::peer::handshake::{HandshakeError, Hello, Reception};
+use quipu_step::peer::message::PeerMessage;
+use quipu_step::peer::stream_prefix::{self, FRONT};
 
 /// Runs one input. The first byte of `data` selects the form of the rest.
 pub fn run(data: &[u8]) {

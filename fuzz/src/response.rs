@@ -2,7 +2,7 @@
 //! unchanged after it was encoded and decoded again.
 
 use bytes::Bytes;
-use quipu_core::wire::{ApiKey, Out, Response, decode_response, encode_response};
+use quipu_protocol::wire::{ApiKey, Out, Response, decode_response, encode_response};
 
 use crate::round_trip::assert_same;
 

@@ -5,17 +5,16 @@ use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
 use bytes::Bytes;
-use quipu_core::exchange::sasl::mechanisms::{Mechanism, Realm};
-use quipu_core::exchange::sasl::{Context, FrameAction, RealmError, Session};
-use quipu_core::record::check::Rules;
-use quipu_core::security::scram::{Credential, Scram};
-use quipu_core::security::state::{ScramName, ScramSecret};
-use quipu_core::time::{Instant, Now, Timestamp};
-use quipu_core::wire;
-use quipu_core::wire::messages::metadata::MetadataRequest;
-use quipu_core::wire::messages::sasl_authenticate::SaslAuthenticateRequest;
-use quipu_core::wire::messages::sasl_handshake::SaslHandshakeRequest;
-use quipu_core::wire::{Out, RequestHeader, Response};
+use quipu_base::sasl::mechanisms::{Mechanism, Realm};
+use quipu_base::sasl::{Context, FrameAction, RealmError, Session};
+use quipu_base::security::scram::{Credential, Scram};
+use quipu_base::security::state::{ScramName, ScramSecret};
+use quipu_protocol::record::check::Rules;
+use quipu_protocol::time::{Instant, Now, Timestamp};
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::messages::sasl_authenticate::SaslAuthenticateRequest;
+use quipu_protocol::wire::messages::sasl_handshake::SaslHandshakeRequest;
+use quipu_protocol::wire::{self, Out, RequestHeader, Response};
 
 /// The byte between two messages. UTF-8 does not have it.
 pub const SEPARATOR: u8 = 0xff;

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
-use quipu_core::wire::{ApiKey, decode_request, decode_response};
 use quipu_fuzz::actions::{self, Action};
 use quipu_fuzz::{TARGETS, response};
+use quipu_protocol::wire::{ApiKey, decode_request, decode_response};
 
 /// Runs the inputs of one folder, and returns their number. A missing folder has none.
 fn replay(folder: &str, name: &str, target: quipu_fuzz::Target) -> usize {

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quipu_core::record::check::Rules;
+use quipu_protocol::record::check::Rules;
+use quipu_transport::rt::Spawner;
 
 use crate::connection_overrides;
 use crate::limits::Limits;
-use crate::rt::Spawner;
 
 /// The number of open connections, in total and per IP address.
 #[derive(Debug)]

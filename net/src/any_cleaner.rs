@@ -1,8 +1,8 @@
 //! The cleaner, which compacts logs for the machine, without its type of disk.
 
-use quipu_core::disk::Disk;
-use quipu_core::storage::compaction::progress::{CleanerError, CleanerOrder, Progress};
-use quipu_core::storage::log_dirs::Cleaners;
+use quipu_storage::compaction::progress::{CleanerError, CleanerOrder, Progress};
+use quipu_storage::disk::Disk;
+use quipu_storage::log_dirs::Cleaners;
 
 /// The [`Cleaners`] of the log directories, without their type of disk.
 pub(crate) trait AnyCleaner: Send + 'static {

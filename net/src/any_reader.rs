@@ -1,13 +1,13 @@
 //! Reads from the log directories, from any thread, for connections and for the machine.
 
-use quipu_core::disk::Disk;
-use quipu_core::ids::{LogDirId, LogId, LogRange, Offset};
-use quipu_core::record::Batch;
-use quipu_core::storage::error::ReadError;
-use quipu_core::storage::log_dirs::Readers;
-use quipu_core::storage::ops::{Found, Lookup};
-use quipu_core::storage::reader::Stretch;
-use quipu_core::storage::remote::upload::LocalLogs;
+use quipu_protocol::ids::{LogDirId, LogId, LogRange, Offset};
+use quipu_protocol::record::Batch;
+use quipu_storage::disk::Disk;
+use quipu_storage::error::ReadError;
+use quipu_storage::log_dirs::Readers;
+use quipu_storage::ops::{Found, Lookup};
+use quipu_storage::reader::Stretch;
+use quipu_storage::remote::upload::LocalLogs;
 
 /// The [`Readers`] of the log directories, without their type of disk.
 pub(crate) trait AnyReader: LocalLogs + Send + Sync + 'static {

@@ -5,10 +5,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU8};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quipu_core::broker::interface::Backpressure;
 use quipu_core::exchange::producer_queue::{ProducerQueue, QueuePosition};
-
-use crate::rt::Notify;
+use quipu_step::interface::Backpressure;
+use quipu_transport::rt::Notify;
 
 /// The gate at which connections wait for the disk.
 #[derive(Debug, Default)]

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use crate::rt::Semaphore;
+use quipu_transport::rt::Semaphore;
 
 /// A fixed number of bytes for all connections together.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use quipu_core::time::Instant;
+use quipu_protocol::time::Instant;
 
 const PAUSE: Duration = Duration::from_secs(60);
 /// The most addresses remembered. Beyond it all are forgotten, and each may be logged again at

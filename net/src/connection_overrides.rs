@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use quipu_transport::names;
 use tracing::warn;
-
-use crate::names;
 
 /// Returns the limit of each address. An entry for an address takes precedence over one for a name.
 /// Blocks while names are looked up.

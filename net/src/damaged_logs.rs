@@ -4,10 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use quipu_core::broker::interface::Input;
-use quipu_core::ids::LogId;
-
-use crate::rt::Notify;
+use quipu_protocol::ids::LogId;
+use quipu_step::interface::Input;
+use quipu_transport::rt::Notify;
 
 /// The failed reads not yet reported: one for each log.
 #[derive(Debug, Default)]

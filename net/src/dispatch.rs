@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quipu_core::broker::interface::{Caller, Effect, Input, Note};
-use quipu_core::ids::{ConnId, LoadId, LogRange, LookupId};
-use quipu_core::share::dead_letters::DeadLetterOrder;
-use quipu_core::storage::compaction::progress::CleanerOrder;
-use quipu_core::storage::error::ReadError;
-use quipu_core::storage::reader::Chunks;
-use quipu_core::wire::Response;
+use quipu_base::caller::Caller;
+use quipu_protocol::ids::{ConnId, LoadId, LogRange, LookupId};
+use quipu_protocol::wire::Response;
+use quipu_step::interface::{Effect, Input, Note};
+use quipu_step::share::dead_letters::DeadLetterOrder;
+use quipu_storage::compaction::progress::CleanerOrder;
+use quipu_storage::error::ReadError;
+use quipu_storage::reader::Chunks;
 
 use crate::any_reader::TimestampLookup;
 use crate::connection::close_reason::CloseReason;
-use crate::connection::response_writer;
-use crate::connection::response_writer::INLINE_BYTES;
+use crate::connection::response_writer::{self, INLINE_BYTES};
 use crate::connection::state::Connection;
 use crate::driver::Driver;
 use crate::phase::Phase;

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_base::caller::Client;
 use quipu_core::broker::StoreChange;
-use quipu_core::caller::Client;
-use quipu_core::wire::Request;
+use quipu_protocol::wire::Request;
+use quipu_transport::rt;
+use quipu_transport::security::SecurityError;
 
 use crate::driver::Driver;
-use crate::rt;
-use crate::security::SecurityError;
 
 /// The longest time for reading the files.
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -43,9 +43,6 @@ pub use limits::Limits;
 pub use node::{CannotListen, ListenerOptions, Node, NodeOptions, Ports, Refused};
 pub use node_storage::NodeStorage;
 pub use phase::Phase;
-#[cfg(madsim)]
-pub use quipu_transport::chaos;
-pub use quipu_transport::{client, histogram, names, security};
 pub use remote::storage::RemoteStorage;
 #[cfg(not(madsim))]
 pub use rt::listen;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quipu_core::config::BrokerConfig;
+use quipu_base::config::BrokerConfig;
 
 use crate::connection_overrides;
 
@@ -42,9 +42,6 @@ pub struct Limits {
     pub read_ahead: Duration,
     /// The most requests of one connection in progress.
     pub requests_in_flight: usize,
-    /// No effect.
-    #[deprecated(note = "a connection has one fetch in progress")]
-    pub fetches_in_flight: usize,
     /// The bytes of the requests of one connection in progress. A single larger request is still
     /// accepted, alone.
     pub bytes_in_flight: usize,
@@ -56,9 +53,6 @@ pub struct Limits {
     /// The longest time that a request that is arriving may make no progress. A client whose request
     /// takes longer than this is slow, and is disconnected if others need what it holds.
     pub stalled_request: Duration,
-    /// No effect.
-    #[deprecated(note = "a request may take any time while it makes progress")]
-    pub slowest_request: usize,
     /// The time after which a client that has not read a response is slow.
     pub stalled_answer: Duration,
     /// The most memory that the process may use, in bytes. New partitions that would not fit are
@@ -70,7 +64,6 @@ const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
 impl Default for Limits {
-    #[expect(deprecated, reason = "all fields need a value")]
     fn default() -> Limits {
         Limits {
             connections: 10_000,
@@ -85,13 +78,11 @@ impl Default for Limits {
             answer_bytes: 256 * MIB,
             read_ahead: Duration::from_secs(1),
             requests_in_flight: 64,
-            fetches_in_flight: 4,
             bytes_in_flight: 8 * MIB,
             lane_bytes: 64 * MIB,
             memory_bytes: None,
             idle: Duration::from_secs(600),
             stalled_request: Duration::from_secs(30),
-            slowest_request: 64 * KIB,
             stalled_answer: Duration::from_secs(30),
         }
     }

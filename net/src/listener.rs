@@ -8,9 +8,11 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use quipu_core::caller::Client;
+use quipu_base::caller::Client;
 use quipu_core::exchange::quota_charges::CONNECTION_WAIT;
-use quipu_core::ids::ConnId;
+use quipu_protocol::ids::ConnId;
+use quipu_transport::rt::{self, Either, Listener, ReadSide, WriteSide};
+use quipu_transport::security::Security;
 
 use crate::admission::Ticket;
 use crate::connection::close_reason::End;
@@ -19,8 +21,6 @@ use crate::connection::request_reader;
 use crate::connection::state::Connection;
 use crate::driver::Driver;
 use crate::phase::Phase;
-use crate::rt::{self, Either, Listener, ReadSide, WriteSide};
-use crate::security::Security;
 use crate::stats::add;
 
 /// The pause after a failed accept. As a rule, the process is out of file descriptors then.

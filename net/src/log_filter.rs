@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use quipu_core::config::log_levels::LogLevels;
+use quipu_base::config::log_levels::LogLevels;
 
 /// The target of the lines of the audit log. A filter must let them pass at every level.
 pub const AUDIT_TARGET: &str = "quipu_audit";

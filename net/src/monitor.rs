@@ -4,16 +4,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_base::health::observations::Observations;
+use quipu_base::health::problem::Problem;
+use quipu_coordinators::group::{GroupCursor, GroupOffsets};
+use quipu_coordinators::share::coordinator::ShareProgress;
 use quipu_core::broker::metrics::{ClientPush, PartitionMetrics, Summary};
-use quipu_core::group::{GroupCursor, GroupOffsets};
-use quipu_core::health::observations::Observations;
-use quipu_core::health::problem::Problem;
-use quipu_core::share::coordinator::ShareProgress;
+use quipu_transport::rt;
 
 use crate::driver::Driver;
 use crate::peer::{PeerCounts, Peers};
 use crate::phase::Phase;
-use crate::rt;
 use crate::stats::Stats;
 
 /// The partitions or offsets of one page. Copying them takes some tens of microseconds.

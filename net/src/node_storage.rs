@@ -6,12 +6,12 @@
 use std::io;
 use std::sync::Arc;
 
-use quipu_core::config::BrokerConfig;
-use quipu_core::disk::Disk;
-use quipu_core::ids::LaneId;
-use quipu_core::storage::lanes::LaneLayout;
-use quipu_core::storage::log_dirs::{LogDirParts, LogDirs};
-use quipu_core::storage::store::Store;
+use quipu_base::config::BrokerConfig;
+use quipu_protocol::ids::LaneId;
+use quipu_storage::disk::Disk;
+use quipu_storage::lanes::LaneLayout;
+use quipu_storage::log_dirs::{LogDirParts, LogDirs};
+use quipu_storage::store::Store;
 
 use crate::any_cleaner::AnyCleaner;
 use crate::any_reader::AnyReader;

@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use crate::rt::Notify;
+use quipu_transport::rt::Notify;
 
 /// The phases of a node, in order. A node never returns to an earlier phase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_core::broker::interface::Input;
-use quipu_core::broker::{Broker, Location};
-use quipu_core::config::remote::RemoteConfig;
-use quipu_core::ids::{LoadId, LogRange, LookupId};
-use quipu_core::storage::error::ReadError;
-use quipu_core::storage::ops::Found;
-use quipu_core::storage::remote::orders::RemoteOrder;
-use quipu_core::storage::remote::read::RemoteLookup;
-use quipu_core::storage::remote::store::{RemoteError, RemoteResult};
-use quipu_core::sweep;
-use quipu_core::sweep::order::SweepOrder;
+use quipu_base::config::remote::RemoteConfig;
+use quipu_core::broker::Broker;
+use quipu_protocol::ids::{LoadId, LogRange, LookupId};
+use quipu_remote::sweep;
+use quipu_replicas::Location;
+use quipu_step::interface::Input;
+use quipu_step::sweep_order::SweepOrder;
+use quipu_storage::error::ReadError;
+use quipu_storage::ops::Found;
+use quipu_storage::remote::orders::RemoteOrder;
+use quipu_storage::remote::read::RemoteLookup;
+use quipu_storage::remote::store::{RemoteError, RemoteResult};
+use quipu_transport::rt::{self, oneshot};
 
 use crate::driver::Driver;
 use crate::remote::downloads::{Catalog, NO_STORE};
-use crate::rt;
-use crate::rt::oneshot;
 
 impl Driver {
     /// Runs an order on a thread of the store. The machine bounds their number.

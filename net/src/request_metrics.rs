@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use quipu_core::ids::TopicId;
-use quipu_core::wire::messages::fetch::FetchableTopicResponse;
-use quipu_core::wire::{ApiKey, ErrorCode, Records, Response};
-
-use crate::histogram::{Durations, Histogram};
+use quipu_protocol::ids::TopicId;
+use quipu_protocol::wire::messages::fetch::FetchableTopicResponse;
+use quipu_protocol::wire::{ApiKey, ErrorCode, Records, Response};
+use quipu_transport::histogram::{Durations, Histogram};
 
 /// The most topics whose fetches are counted. Deleted topics count until the metrics are read.
 const MAX_TOPICS: usize = 50_000;

@@ -9,8 +9,8 @@
 use std::mem;
 use std::sync::Mutex;
 
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::message::PeerMessage;
+use quipu_protocol::ids::BrokerId;
+use quipu_step::peer::message::PeerMessage;
 
 type Messages = Vec<(BrokerId, PeerMessage)>;
 
@@ -44,11 +44,11 @@ mod tests {
     use std::sync::{Arc, mpsc};
     use std::time::Duration;
 
-    use quipu_core::ids::{LeaderEpoch, Offset};
-    use quipu_core::quorum::messages::{Body, Message};
+    use quipu_metadata::quorum::messages::{Body, Message};
+    use quipu_protocol::ids::{LeaderEpoch, Offset};
+    use quipu_transport::rt::{self, Bell};
 
     use super::*;
-    use crate::rt::{self, Bell};
 
     fn flushed(to: i64) -> (BrokerId, PeerMessage) {
         let message =

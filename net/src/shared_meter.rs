@@ -5,12 +5,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use quipu_core::broker::interface::Request;
-use quipu_core::caller::Client;
+use quipu_base::caller::Client;
+use quipu_base::security::quotas::Quotas;
 use quipu_core::exchange::quota_charges::{QuotaMeter, RequestHead};
-use quipu_core::security::quotas::Quotas;
-use quipu_core::time::Instant;
-use quipu_core::wire::Response;
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::Response;
+use quipu_step::interface::Request;
 
 /// A [`QuotaMeter`] behind a lock, with the same methods.
 #[derive(Default)]

@@ -3,6 +3,8 @@
 
 use std::sync::{Arc, Mutex};
 
+use quipu_transport::rt::{Clock, Spawner};
+
 use crate::admission::Admission;
 use crate::any_cleaner::AnyCleaner;
 use crate::any_reader::AnyReader;
@@ -12,7 +14,6 @@ use crate::damaged_logs::DamagedLogs;
 use crate::limits::Limits;
 use crate::remote::downloads::Downloads;
 use crate::remote::storage::RemoteStorage;
-use crate::rt::{Clock, Spawner};
 use crate::shared_meter::SharedMeter;
 use crate::stats::Stats;
 

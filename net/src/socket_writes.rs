@@ -4,8 +4,7 @@ use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 
 use bytes::{Buf, Bytes};
-
-use crate::rt::WriteSide;
+use quipu_transport::rt::WriteSide;
 
 /// The most buffers in one write.
 pub(crate) const PIECES: usize = 64;

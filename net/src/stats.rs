@@ -3,7 +3,8 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::histogram::Histogram;
+use quipu_transport::histogram::Histogram;
+
 use crate::request_metrics::RequestMetrics;
 
 /// Counters since the start, and gauges. Written and read without the machine's lock.

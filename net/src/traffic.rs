@@ -1,12 +1,11 @@
 //! Reports the counters of this broker as the config `quipu.traffic`.
 
-use quipu_core::broker::status_configs::TRAFFIC;
-use quipu_core::wire::ApiKey;
-use quipu_core::wire::messages::describe_configs::DescribeConfigsResponse;
+use quipu_base::status::TRAFFIC;
+use quipu_protocol::wire::ApiKey;
+use quipu_protocol::wire::messages::describe_configs::DescribeConfigsResponse;
+use quipu_transport::traffic::Traffic;
 
 use crate::stats::Stats;
-
-pub use quipu_transport::traffic::Traffic;
 
 /// Fills in the value of `quipu.traffic`, if the machine has put that config into a response.
 pub(crate) fn fill_in(stats: &Stats, response: &mut DescribeConfigsResponse) {

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
-use quipu_net::names;
+use quipu_transport::names;
 use rustix::system::uname;
 
 use crate::endpoint::Endpoint;

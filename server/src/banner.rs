@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use quipu_core::config::Durability;
+use quipu_base::config::Durability;
 
 /// The contents of the banner.
 #[derive(Debug)]

@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use quipu_core::cluster::topic_names::CLUSTER_METADATA;
+use quipu_base::topic_names::CLUSTER_METADATA;
 use rustix::fs::Mode;
 use rustix::process::umask;
 

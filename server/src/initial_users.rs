@@ -6,9 +6,9 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use quipu_base::config::Settings;
+use quipu_base::security::initial_users::{InitialUser, parse};
 use quipu_cli::settings::{Given, Origin};
-use quipu_core::config::Settings;
-use quipu_core::security::initial_users::{InitialUser, parse};
 use quipu_security::error::SecurityError;
 use quipu_security::random::random;
 

@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Subcommand;
-use quipu_admin::text::size;
+use quipu_base::text::size;
 use quipu_cli::table::{printable, printable_lines, table};
-use quipu_core::disk::DiskError;
-use quipu_core::storage::kept;
-use quipu_core::storage::ops::KeptRecords;
 use quipu_disk::real_disk::RealDisk;
+use quipu_storage::disk::DiskError;
+use quipu_storage::kept;
+use quipu_storage::ops::KeptRecords;
 use serde_json::json;
 
 /// The exit code of a print that has left out damaged bytes.

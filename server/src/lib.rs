@@ -49,7 +49,7 @@ pub enum Linking {
 /// Runs the command of this process's arguments.
 pub fn run(linking: Linking) -> ExitCode {
     if linking == Linking::Static {
-        quipu_net::names::set_resolver(resolver::look_up);
+        quipu_transport::names::set_resolver(resolver::look_up);
     }
 
     if let Some(code) = scripts::run_if_linked(&ThisBroker) {

@@ -2,9 +2,9 @@
 
 use std::io::IsTerminal;
 
-use quipu_core::config::AlterOp;
-use quipu_core::config::log_levels::{LogLevels, ROOT};
-use quipu_core::config::nearest::nearest;
+use quipu_base::config::AlterOp;
+use quipu_base::config::log_levels::{LogLevels, ROOT};
+use quipu_base::config::nearest::nearest;
 use quipu_net::log_filter::{AUDIT_TARGET, LogFilter};
 use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt;

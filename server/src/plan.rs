@@ -18,10 +18,12 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use kraft::Quorum;
+use listeners::Listener;
+use quipu_base::config::{BrokerConfig, Settings};
 use quipu_cli::settings::kafka_environment::KafkaEnvironment;
 use quipu_cli::settings::{Given, Origin, from_environment, from_file, from_sets, merge, resolve};
-use quipu_core::broker::startup_checks::StartOptions;
-use quipu_core::config::{BrokerConfig, Settings};
+use quipu_membership::StartOptions;
 use quipu_security::java_options::JavaOptions;
 
 use self::error::PlanError;
@@ -32,8 +34,6 @@ use crate::endpoint::{Endpoint, is_bare};
 use crate::initial_users;
 use crate::registry::plan::RegistryPlan;
 use crate::voter_search::VoterSearch;
-use kraft::Quorum;
-use listeners::Listener;
 pub(crate) use log_dirs::data_dir;
 use protection::Protection;
 

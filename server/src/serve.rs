@@ -12,17 +12,17 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_base::config::Settings;
 use quipu_cli::entropy::entropy;
 use quipu_cli::signals::{Signals, StopRequest};
-use quipu_core::config::Settings;
 use quipu_disk::descriptors::{self, Descriptors};
 use quipu_disk::start::node_storage;
 use quipu_disk::{platform, test_mode};
 use quipu_net::peer::discovery::Discovery;
-use quipu_net::security::Security;
 use quipu_net::{
     CannotListen, Limits, ListenerOptions, Node, NodeOptions, Phase, Ports, Refused, TcpAcks,
 };
+use quipu_transport::security::Security;
 use tokio::runtime::Runtime;
 use tracing::{info, warn};
 
@@ -30,23 +30,19 @@ use self::error::ServeError;
 use self::log_dirs::HeldDirs;
 use self::starting::Starting;
 use self::web_ports::{WebAddresses, WebPorts};
-use crate::addresses;
 use crate::banner::Banner;
 use crate::cli::ServeArgs;
 use crate::console::plan::ConsolePlan;
 use crate::data_dir::{DataDir, check_lasting};
 use crate::endpoint::Endpoint;
-use crate::file_modes;
-use crate::free_memory;
-use crate::logs;
-use crate::logs::ReloadedFilter;
+use crate::logs::{self, ReloadedFilter};
 use crate::monitoring::Monitoring;
 use crate::plan::listeners::Listener;
 use crate::plan::{CONTAINER, Draft, Plan};
 use crate::registry::plan::RegistryPlan;
 use crate::remote_storage::{Bucket, Use};
-use crate::systemd;
 use crate::voter_search::{self, VoterSearch};
+use crate::{addresses, file_modes, free_memory, systemd};
 
 /// Runs a broker until it is asked to stop or fails.
 pub(crate) fn run(args: &ServeArgs) -> ExitCode {

@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use futures::future::{join_all, select_ok};
-use quipu_core::config::value_validation::words;
-use quipu_core::ids::BrokerId;
-use quipu_core::storage::origin;
+use quipu_base::config::value_validation::words;
 use quipu_disk::platform;
 use quipu_disk::real_disk::{RealDisk, sync_directory};
 use quipu_net::peer::DiscoveryError;
 use quipu_net::peer::discovery::Discovery;
+use quipu_protocol::ids::BrokerId;
+use quipu_storage::origin;
 use tokio::time::timeout;
 use tracing::warn;
 

@@ -12,8 +12,8 @@ use quipu_admin::offset_reset::{OffsetChange, OffsetReset, Position, ResetTarget
 use quipu_admin::tokens;
 use quipu_admin::topics::{self, NewTopic};
 use quipu_client::ClientSettings;
-use quipu_core::wire::ErrorCode;
-use quipu_net::security::{Connector, Handshake, Security, Socket};
+use quipu_protocol::wire::ErrorCode;
+use quipu_transport::security::{Connector, Handshake, Security, Socket};
 
 use crate::broker::Broker;
 

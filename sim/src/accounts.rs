@@ -1,9 +1,9 @@
 //! The users of simulated listeners with SASL, and their passwords.
 
-use quipu_core::exchange::sasl::RealmError;
-use quipu_core::exchange::sasl::mechanisms::{Mechanism, Realm};
-use quipu_core::security::scram::{Credential, Scram};
-use quipu_core::time::Timestamp;
+use quipu_base::sasl::RealmError;
+use quipu_base::sasl::mechanisms::{Mechanism, Realm};
+use quipu_base::security::scram::{Credential, Scram};
+use quipu_protocol::time::Timestamp;
 
 /// The users.
 pub const USERS: [&str; 3] = ["alice", "bob", "carol"];

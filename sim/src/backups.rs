@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::cluster::partition::PartitionState;
-use quipu_core::ids::{BrokerId, LogId};
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_protocol::ids::{BrokerId, LogId};
 
 /// The backups of one round.
 #[derive(Debug, Default)]

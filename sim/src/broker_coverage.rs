@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use quipu_core::broker::interface::{Caller, Effect, Input, Note, Request};
-use quipu_core::cluster::topic_names::GROUP_OFFSETS;
-use quipu_core::ids::{LaneId, LogId, LookupId, Offset, WriteSequence};
-use quipu_core::storage::compaction::progress::CleanerOrder;
-use quipu_core::storage::error::LogDirFailure;
-use quipu_core::storage::ops::{Recovered, StoreOp, Stored, TIDIED_AT_ONCE};
-use quipu_core::wire::messages::fetch::FetchResponse;
-use quipu_core::wire::messages::produce::ProduceResponse;
-use quipu_core::wire::{ApiKey, ErrorCode, Response};
+use quipu_base::caller::Caller;
+use quipu_base::topic_names::GROUP_OFFSETS;
+use quipu_protocol::ids::{LaneId, LogId, LookupId, Offset, WriteSequence};
+use quipu_protocol::wire::messages::fetch::FetchResponse;
+use quipu_protocol::wire::messages::produce::ProduceResponse;
+use quipu_protocol::wire::{ApiKey, ErrorCode, Response};
+use quipu_step::interface::{Effect, Input, Note, Request};
+use quipu_storage::compaction::progress::CleanerOrder;
+use quipu_storage::error::LogDirFailure;
+use quipu_storage::ops::{Recovered, StoreOp, Stored, TIDIED_AT_ONCE};
 
 use crate::coverage::{crossed, sometimes};
 use crate::log_model::BrokerModel;

@@ -6,11 +6,11 @@ use std::ops::{Bound, Range};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
-use quipu_core::ids::{LogId, TopicId};
-use quipu_core::storage::remote::keys::{Named, Owner};
-use quipu_core::storage::remote::segment::SegmentName;
-use quipu_core::storage::remote::shared::table_of;
-use quipu_core::storage::remote::store::{ObjectStore, RemoteError, RemoteResult};
+use quipu_protocol::ids::{LogId, TopicId};
+use quipu_storage::remote::keys::{Named, Owner};
+use quipu_storage::remote::segment::SegmentName;
+use quipu_storage::remote::shared::table_of;
+use quipu_storage::remote::store::{ObjectStore, RemoteError, RemoteResult};
 use serde::{Deserialize, Serialize};
 
 use crate::rng::Rng;

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::cluster::records::MetadataRecord;
-use quipu_core::ids::{BrokerId, LogId};
-use quipu_core::record::{Batch, Records};
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_protocol::ids::{BrokerId, LogId};
+use quipu_protocol::record::{Batch, Records};
 
 use crate::batch::Written;
 use crate::coverage::sometimes;
@@ -193,12 +193,6 @@ impl CommittedMetadata {
     /// Returns the records in a batch, each with its offset.
     pub fn records(&self, batch: &Written) -> &[(i64, MetadataRecord)] {
         self.said.get(&key(batch)).map_or(&[], Vec::as_slice)
-    }
-
-    /// The former name of [`Self::records`].
-    #[deprecated(note = "renamed to `records`")]
-    pub fn facts(&self, batch: &Written) -> &[(i64, MetadataRecord)] {
-        self.records(batch)
     }
 
     /// Records the batches that have reached a broker's disk since the last call.

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::cluster::partition::PartitionState;
-use quipu_core::ids::{BrokerId, LogId, Offset, TopicId};
-use quipu_core::storage::ops::StoreOp;
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_protocol::ids::{BrokerId, LogId, Offset, TopicId};
+use quipu_step::interface::{Effect, Note};
+use quipu_storage::ops::StoreOp;
 
 use crate::backups::Backups;
 use crate::batch::Written;
@@ -403,7 +403,7 @@ pub fn place(id: BrokerId) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::ids::{LeaderEpoch, TopicId};
+    use quipu_protocol::ids::{LeaderEpoch, TopicId};
 
     use super::*;
 

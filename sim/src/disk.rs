@@ -49,8 +49,8 @@ mod work;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use quipu_core::ids::LogId;
-use quipu_core::time::Timestamp;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::time::Timestamp;
 
 use crate::rng::Rng;
 pub use durable_view::Loss;

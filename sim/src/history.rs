@@ -9,7 +9,7 @@ mod values;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::{Fetched, NewRecord, TopicPartition};
-use quipu_core::record::Record;
+use quipu_protocol::record::Record;
 
 pub use losses::FencedWrite;
 pub use values::change;
@@ -72,9 +72,6 @@ pub struct History {
     pub fenced_writes: Vec<FencedWrite>,
     /// The current or last life of each client.
     pub lives: BTreeMap<usize, u64>,
-    /// Always `None`.
-    #[deprecated(note = "no fault excuses a producer id that is given out again")]
-    pub reissued_at: Option<Moment>,
     /// The minimum time for which offsets of a group without members are kept, in microseconds of
     /// true time.
     pub offsets_kept_us: u64,
@@ -86,9 +83,6 @@ pub struct History {
     pub hangs_up_after_us: Option<u64>,
     /// Whether there are several brokers. If so, acks=1 guarantees nothing when a leader is lost.
     pub several: bool,
-    /// Whether any disk was damaged.
-    #[deprecated(note = "damage excuses no run: use `is_impaired` or `has_losses`")]
-    pub damaged: bool,
     /// The partitions in which a committed record was left without an intact replica, internal ones
     /// included. They may be unreadable. Their records may be lost only as far as `excused` says.
     pub impaired: BTreeSet<TopicPartition>,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::ids::LogId;
+use quipu_protocol::ids::LogId;
 
 /// What the replicas of all partitions hold.
 #[derive(Debug, Default)]
@@ -189,7 +189,7 @@ impl IntactReplicas {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::ids::TopicId;
+    use quipu_protocol::ids::TopicId;
 
     use super::*;
 

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::topic_names::GROUP_OFFSETS;
 use quipu_core::broker::Broker;
-use quipu_core::cluster::topic_names::GROUP_OFFSETS;
-use quipu_core::ids::{BrokerId, LeaderEpoch, LogId, Offset};
-use quipu_core::wire::messages::list_offsets::ListOffsetsResponse;
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
+use quipu_protocol::wire::messages::list_offsets::ListOffsetsResponse;
 
 use crate::coverage::sometimes;
 

@@ -36,17 +36,3 @@ pub mod trace;
 pub mod watch;
 pub mod workload;
 pub mod world;
-
-/// The former name of [`planted_bugs`].
-#[deprecated(note = "renamed to `planted_bugs`")]
-pub mod mutants {
-    pub use crate::planted_bugs::*;
-
-    /// The former name of [`PlantedBug`].
-    #[deprecated(note = "renamed to `planted_bugs::PlantedBug`")]
-    pub type Mutant = PlantedBug;
-
-    /// The former name of [`Detection`].
-    #[deprecated(note = "renamed to `planted_bugs::Detection`")]
-    pub type Kill = Detection;
-}

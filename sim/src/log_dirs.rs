@@ -1,6 +1,6 @@
 //! The log directories of a simulated broker: one on each volume of its machine.
 
-use quipu_core::storage::log_dirs::ListedDir;
+use quipu_storage::log_dirs::ListedDir;
 
 use crate::disk::SimDisk;
 

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use memchr::memmem::Finder;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::ids::{LaneId, LogId, WriteSequence};
-use quipu_core::storage::ops::{Recovered, StoreOp};
-use quipu_core::storage::placement::LogDirState;
+use quipu_protocol::ids::{LaneId, LogId, WriteSequence};
+use quipu_step::interface::{Effect, Note};
+use quipu_storage::ops::{Recovered, StoreOp};
+use quipu_storage::placement::LogDirState;
 
 use crate::batch::{self, Written};
 use crate::disk::{Loss, SimDisk};

@@ -85,16 +85,6 @@ pub enum Plans {
     SimilarFirst,
 }
 
-/// Builds the workshop with only this bug, and searches drawn seeds for it.
-#[deprecated(note = "build all bugs at once with `Workshop::with_switches`, and call `detect`")]
-pub fn judge(bug: PlantedBug, workshop: &Workshop, options: &Options) -> Row {
-    let bugs = std::slice::from_ref(&bug);
-    let built = workshop.update(bugs).and_then(|()| workshop.build(bugs, options.jobs));
-
-    let detected = built.and_then(|()| detect(&bug, workshop, Plans::Drawn, options));
-    Row { bug, outcome: detected.map(|(detection, _)| detection) }
-}
-
 /// Runs seeds until a claim breaks that should detect the bug. Also returns the plan in which it
 /// broke. The workshop must have been built.
 pub fn detect(

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::broker::interface::Effect;
 use quipu_core::broker::view::QuorumView;
-use quipu_core::ids::LogId;
-use quipu_core::peer::message::PeerMessage;
-use quipu_core::quorum::messages::{Body, QuorumAnswer, QuorumRequest, SnapshotFetch};
-use quipu_core::storage::ops::StoreOp;
+use quipu_metadata::quorum::messages::{Body, QuorumAnswer, QuorumRequest, SnapshotFetch};
+use quipu_protocol::ids::LogId;
+use quipu_step::interface::Effect;
+use quipu_step::peer::message::PeerMessage;
+use quipu_storage::ops::StoreOp;
 
 use crate::claims::Cluster;
 use crate::coverage::sometimes;

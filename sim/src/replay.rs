@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use quipu_core::broker::history::ClusterEvent;
+use quipu_base::status::ClusterEvent;
 use quipu_picture::picture::{BrokerColumn, Picture};
 use quipu_picture::replay::{Frame, Replay};
 use quipu_picture::timeline::{Entry, Timeline};

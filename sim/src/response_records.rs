@@ -1,12 +1,12 @@
 //! Fills a fetch response with records from disk, and reports failed reads to the broker, as the
 //! network shell does.
 
-use quipu_core::broker::interface::Input;
 use quipu_core::exchange::records;
-use quipu_core::ids::LogRange;
-use quipu_core::storage::error::ReadError;
-use quipu_core::storage::reader::Chunks;
-use quipu_core::wire::Response;
+use quipu_protocol::ids::LogRange;
+use quipu_protocol::wire::Response;
+use quipu_step::interface::Input;
+use quipu_storage::error::ReadError;
+use quipu_storage::reader::Chunks;
 
 /// Fills a response with the records that it refers to on disk. Returns the reports of failed reads
 /// for the broker.

@@ -1,9 +1,9 @@
 //! The view of one broker that claims and models get after each of its steps.
 
 use quipu_core::broker::Broker;
-use quipu_core::ids::LogId;
-use quipu_core::log::Log;
-use quipu_core::time::Now;
+use quipu_log::log::Log;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::time::Now;
 
 use crate::batch::Written;
 use crate::disk::SimDisk;

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Effect, Input, Note};
-use quipu_core::ids::LogId;
-use quipu_core::storage::ops::{Recovered, StoreOp};
-use quipu_core::wire::Response;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire::Response;
+use quipu_step::interface::{Effect, Input, Note};
+use quipu_storage::ops::{Recovered, StoreOp};
 
 use crate::batch::{self, Written};
 use crate::broker_coverage::BrokerCoverage;

@@ -20,7 +20,7 @@ def example(language, directory):
 def install_npm_package(project):
     package = shutil.copytree(ROOT / "server/testing/node", project.parent / "package")
     sh("npm", "pack", package, cwd=project)
-    sh("npm", "install", "--no-audit", "--no-fund", "./quipu-test-1.0.0.tgz", cwd=project)
+    sh("npm", "install", "--no-audit", "--no-fund", "./quipu-test-1.1.0.tgz", cwd=project)
 
 
 def with_quipu_in_path(directory):

@@ -5,12 +5,14 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quipu_core::record::BatchBuilder;
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use quipu_core::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use quipu_core::wire::{self, ErrorCode, Out, Request, RequestHeader, Response};
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::{self, ErrorCode, Out, Request, RequestHeader, Response};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 

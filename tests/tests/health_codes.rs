@@ -1,6 +1,6 @@
 //! Each code of health is in the shipped alerts.
 
-use quipu_core::health::code::Code;
+use quipu_base::health::code::Code;
 
 const ALERTS: &str = include_str!("../../docs/prometheus-alerts.yaml");
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use expect_test::expect_file;
-use quipu_core::config::broker_table::broker_configs;
-use quipu_core::config::definition::{FOREVER, Valid};
-use quipu_core::config::group_table::GroupDef;
-use quipu_core::config::listener_security::is_read_by_listeners;
-use quipu_core::config::topic_table::TOPIC_CONFIGS;
-use quipu_core::config::{ConfigDef, ConfigEffect, Settings};
-use quipu_core::health::code::Code;
+use quipu_base::config::broker_table::broker_configs;
+use quipu_base::config::definition::{FOREVER, Valid};
+use quipu_base::config::group_table::GroupDef;
+use quipu_base::config::listener_security::is_read_by_listeners;
+use quipu_base::config::topic_table::TOPIC_CONFIGS;
+use quipu_base::config::{ConfigDef, ConfigEffect, Settings};
+use quipu_base::health::code::Code;
 use quipu_sim::claims;
 
 const GENERATED: &str =
@@ -163,7 +163,7 @@ fn group_table() -> String {
             if def.default.is_empty() { "empty".into() } else { format!("`{}`", def.default) };
         format!("| `{name}` | {default} | {} |\n", format!("{:?}", def.kind()).to_lowercase())
     };
-    let all = quipu_core::config::group_table::group_defs(&Settings::default());
+    let all = quipu_base::config::group_table::group_defs(&Settings::default());
     let rows: String = all.into_iter().map(row).collect();
 
     format!(

@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use quipu_core::broker::startup_checks::StartOptions;
-use quipu_core::config::BrokerConfig;
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
-use quipu_core::time::Timestamp;
+use quipu_base::config::BrokerConfig;
+use quipu_membership::StartOptions;
 use quipu_net::{Counts, Limits, ListenerOptions, Node, NodeOptions, Phase};
+use quipu_protocol::time::Timestamp;
 use quipu_sim::disk::SimDisk;
+use quipu_storage::{FreshIdentity, Store, StoreOptions};
 
 /// The timeout for everything that a test waits for, on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -4,13 +4,13 @@
 use std::io::{Read, Write};
 
 use bytes::Bytes;
-use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
-use quipu_core::wire::messages::find_coordinator::FindCoordinatorRequest;
-use quipu_core::wire::messages::list_offsets::{
+use quipu_protocol::wire::messages::api_versions::ApiVersionsRequest;
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use quipu_core::wire::messages::metadata::MetadataRequest;
-use quipu_core::wire::{ApiKey, Request};
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::{ApiKey, Request};
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::SplitMix64;

@@ -5,8 +5,8 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
 use bytes::Bytes;
-use quipu_core::peer::frame::decode;
-use quipu_core::wire::{ApiKey, decode_request, decode_response};
+use quipu_protocol::wire::{ApiKey, decode_request, decode_response};
+use quipu_step::peer::frame::decode;
 
 /// The system's allocator, which also counts the bytes in use and their maximum. It counts for each
 /// thread, because the other tests of this program run at the same time.

@@ -154,13 +154,4 @@ mod tests {
 
         assert_eq!([count("use crate::{Replicas, b::B};"), count("use crate::b::B;")], [0, 1]);
     }
-
-    #[test]
-    fn deprecated_alias_module_is_no_import() {
-        let alias = "#[deprecated] pub mod door { pub use super::interface::*; }";
-        let found =
-            cycles(&[("core/src/a/mod.rs", alias), ("core/src/a/interface.rs", "use super::A;")]);
-
-        assert_eq!(found, [""; 0]);
-    }
 }

@@ -3,100 +3,44 @@
 
 use crate::repository::{Repository, Source};
 
-/// The packages, lowest first, and the packages `quipu-NAME` that each may depend on.
+/// The packages, lowest first, each with the packages directly below it. A package may depend on
+/// those, and on everything below them.
 const LAYERS: &[(&str, &[&str])] = &[
     ("core/protocol", &[]),
     ("core/client", &["protocol"]),
-    ("core/registry", &["client", "protocol"]),
+    ("core/registry", &["client"]),
     ("core/storage", &["protocol"]),
     ("core/base", &["protocol"]),
-    ("core/log", &["base", "protocol", "storage"]),
-    ("core/metadata", &["base", "log", "protocol", "storage"]),
-    ("core/step", &["base", "log", "metadata", "protocol", "storage"]),
-    ("core/replicas", &["base", "log", "metadata", "protocol", "step", "storage"]),
-    ("core/controller", &["base", "log", "metadata", "protocol", "step", "storage"]),
-    ("core/coordinators", &["base", "log", "metadata", "protocol", "replicas", "step", "storage"]),
-    (
-        "core/remote",
-        &["base", "coordinators", "log", "metadata", "protocol", "replicas", "step", "storage"],
-    ),
-    ("core/membership", &["base", "log", "metadata", "protocol", "replicas", "step", "storage"]),
-    (
-        "core",
-        &[
-            "base",
-            "controller",
-            "coordinators",
-            "log",
-            "membership",
-            "metadata",
-            "protocol",
-            "remote",
-            "replicas",
-            "step",
-            "storage",
-        ],
-    ),
-    ("net/transport", &["base", "client", "protocol"]),
+    ("core/log", &["base", "storage"]),
+    ("core/metadata", &["log"]),
+    ("core/step", &["metadata"]),
+    ("core/replicas", &["step"]),
+    ("core/controller", &["step"]),
+    ("core/coordinators", &["replicas"]),
+    ("core/remote", &["coordinators"]),
+    ("core/membership", &["replicas"]),
+    ("core", &["controller", "membership", "remote"]),
+    ("net/transport", &["base", "client"]),
     ("net", &["core", "transport"]),
     ("server/credentials", &[]),
-    ("server/security", &["base", "credentials", "protocol", "transport"]),
-    ("server/admin", &["base", "client", "protocol", "transport"]),
+    ("server/security", &["credentials", "transport"]),
+    ("server/admin", &["transport"]),
     ("server/http", &["transport"]),
     ("server/schemas", &["registry"]),
-    ("server/registry-client", &["http", "schemas", "transport"]),
-    (
-        "server/cli",
-        &[
-            "admin",
-            "base",
-            "client",
-            "protocol",
-            "registry-client",
-            "schemas",
-            "security",
-            "transport",
-        ],
-    ),
-    ("server/disk", &["core", "net"]),
+    ("server/registry-client", &["http", "schemas"]),
+    ("server/cli", &["admin", "registry-client", "security"]),
+    ("server/disk", &["net"]),
     ("server/picture", &[]),
-    ("server/registry", &["client", "http", "protocol", "registry", "schemas", "transport"]),
-    (
-        "server/console",
-        &[
-            "admin",
-            "base",
-            "client",
-            "http",
-            "picture",
-            "protocol",
-            "registry-client",
-            "schemas",
-            "transport",
-        ],
-    ),
+    ("server/registry", &["http", "schemas"]),
+    ("server/console", &["admin", "picture", "registry-client"]),
     ("tests/launcher", &[]),
-    (
-        "server",
-        &[
-            "admin",
-            "cli",
-            "client",
-            "console",
-            "core",
-            "disk",
-            "launcher",
-            "net",
-            "registry-server",
-            "security",
-        ],
-    ),
-    ("sim", &["client", "core", "net", "picture", "registry"]),
-    ("tests", &["core", "launcher", "net", "sim"]),
+    ("server", &["cli", "console", "disk", "launcher", "registry-server"]),
+    ("sim", &["net", "picture", "registry"]),
+    ("tests", &["launcher", "sim"]),
     ("tests/end-to-end", &["core", "launcher"]),
     ("tests/request-cost", &["core"]),
     ("tests/tidy", &[]),
-    ("fuzz", &["core", "credentials", "registry", "schemas", "sim"]),
+    ("fuzz", &["credentials", "schemas", "sim"]),
     ("xtask", &[]),
 ];
 
@@ -122,7 +66,7 @@ pub(crate) fn upward_dependencies(repository: &Repository) -> Vec<String> {
 
         for dependency in dependencies(manifest) {
             let name = dependency.text.split(['=', '.', ' ']).next().unwrap_or_default();
-            if name.starts_with("quipu") && !below.contains(&name.trim_start_matches("quipu-")) {
+            if name.starts_with("quipu") && !reaches(below, name.trim_start_matches("quipu-")) {
                 let place = manifest.at(dependency.line);
                 violations.push(format!("{place}: {package} may not use {name}"));
             }
@@ -130,6 +74,19 @@ pub(crate) fn upward_dependencies(repository: &Repository) -> Vec<String> {
     }
 
     violations
+}
+
+/// Returns whether the package `quipu-WANTED` is one of `packages`, or below one of them.
+fn reaches(packages: &[&str], wanted: &str) -> bool {
+    packages.iter().any(|name| *name == wanted || reaches(directly_below(name), wanted))
+}
+
+/// Returns the packages directly below `quipu-NAME`.
+fn directly_below(name: &str) -> &'static [&'static str] {
+    let directory = if name == "registry-server" { "server/registry" } else { name };
+    let is_it = |path: &str| path == directory || path.rsplit('/').next() == Some(directory);
+
+    LAYERS.iter().find(|(path, _)| is_it(path)).expect("every package has a layer").1
 }
 
 /// Returns versions, paths and lints that a package sets in its own manifest, and unreleased
@@ -207,21 +164,13 @@ mod tests {
         Repository::of(&[("Cargo.toml", root), (&format!("{package}/Cargo.toml"), &manifest)])
     }
 
-    /// Returns whether [`LAYERS`] lets `quipu-NAME` depend on the machine, also through others.
-    fn may_reach_core(name: &str) -> bool {
-        let layer = LAYERS.iter().find(|(package, _)| package.rsplit('/').next() == Some(name));
-        let (_, below) = layer.expect("every package has a layer");
-
-        below.iter().any(|name| ["core", "log"].contains(name) || may_reach_core(name))
-    }
-
     /// An edit in the broker must not compile its tools again.
     #[test]
     fn tools_do_not_depend_on_the_machine() {
-        assert!(may_reach_core("net"));
+        assert!(reaches(&["net"], "log"));
 
         for tool in ["admin", "cli", "console"] {
-            assert!(!may_reach_core(tool), "quipu-{tool} may depend on quipu-core");
+            assert!(!reaches(&[tool], "log"), "quipu-{tool} may depend on the machine");
         }
     }
 

@@ -45,7 +45,7 @@ pub(crate) enum Usage {
     Test,
     /// In the arguments or the definition of a macro.
     Macro,
-    /// In a `use` of an inline module, such as a deprecated alias of another module.
+    /// In a `use` of an inline module.
     Alias,
 }
 

@@ -3,9 +3,8 @@
 
 use std::ops::RangeInclusive;
 
+use quipu_protocol::ids::ConnId;
 use serde::{Deserialize, Serialize};
-
-use crate::ids::ConnId;
 
 /// One request on one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

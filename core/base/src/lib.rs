@@ -17,5 +17,3 @@ pub mod security;
 pub mod status;
 pub mod text;
 pub mod topic_names;
-
-use quipu_protocol::{ids, quoted, record, time, wire};

@@ -1,9 +1,9 @@
 //! What a connection does with a request both before and after its login.
 
-use crate::record::check::Rules;
-use crate::time::Instant;
-use crate::wire::messages::api_versions::ApiVersionsRequest;
-use crate::wire::{self, ApiKey, RequestHeader, Response, api_versions};
+use quipu_protocol::record::check::Rules;
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::messages::api_versions::ApiVersionsRequest;
+use quipu_protocol::wire::{self, ApiKey, RequestHeader, Response, api_versions};
 
 /// The data of a request that is needed to write its response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

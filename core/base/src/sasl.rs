@@ -16,15 +16,16 @@ use bytes::Bytes;
 
 use self::error::LoginError;
 pub use self::error::RealmError;
+use quipu_protocol::quoted::quoted;
+use quipu_protocol::record::check::Rules;
+use quipu_protocol::time::{Instant, Now};
+use quipu_protocol::wire::messages::api_versions::ApiVersionsResponse;
+use quipu_protocol::wire::messages::sasl_authenticate::SaslAuthenticateResponse;
+use quipu_protocol::wire::messages::sasl_handshake::SaslHandshakeResponse;
+use quipu_protocol::wire::{self, ApiKey, ErrorCode, Response, Unreadable, api_versions};
+
 use self::mechanisms::{Challenge, Login, Mechanism, Progress, Realm, Secrets, Verifier};
-use crate::quoted::quoted;
-use crate::record::check::Rules;
 use crate::request::{OpenRequest, answer_versions};
-use crate::time::{Instant, Now};
-use crate::wire::messages::api_versions::ApiVersionsResponse;
-use crate::wire::messages::sasl_authenticate::SaslAuthenticateResponse;
-use crate::wire::messages::sasl_handshake::SaslHandshakeResponse;
-use crate::wire::{self, ApiKey, ErrorCode, Response, Unreadable, api_versions};
 
 /// The size of the largest frame of a login. A signed token with many groups has some KiB.
 pub const FRAME_BYTES: usize = 64 << 10;
@@ -277,10 +278,6 @@ fn denied(mechanism: Mechanism) -> Response {
     }
     .into()
 }
-
-/// The former name of [`FrameAction`].
-#[deprecated(note = "renamed to `FrameAction`")]
-pub type Step = FrameAction;
 
 #[cfg(test)]
 mod tests;

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::ids::Offset;
-use crate::time::Timestamp;
+use quipu_protocol::ids::Offset;
+use quipu_protocol::time::Timestamp;
 
 /// The name of the config by which the history of a group is asked for. Each line has a time in
 /// milliseconds and an event.

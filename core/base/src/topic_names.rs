@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::quoted::quoted;
+use quipu_protocol::quoted::quoted;
 
 /// The longest topic name.
 pub const MAX_NAME: usize = 249;

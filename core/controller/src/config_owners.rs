@@ -1,10 +1,10 @@
 //! The owner of the configs that a request names: a topic, a broker, or all brokers.
 
+use quipu_base::topic_names;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::records::ConfigOwner;
-use quipu_metadata::cluster::topic_names;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::ErrorCode;

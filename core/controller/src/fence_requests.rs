@@ -9,11 +9,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quipu_base::status::EventKind;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::heartbeats::{self, Heartbeat};
 use quipu_protocol::ids::{BrokerId, Offset};
 use quipu_protocol::time::Instant;
-use quipu_step::history::EventKind;
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
 

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use quipu_base::status::EventKind;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::{broker_registration, heartbeats};
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::time::Instant;
-use quipu_step::history::EventKind;
 use quipu_step::log_line::Subject;
 use quipu_step::peer::message::FromController;
 use quipu_step::step_context::StepContext;

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use quipu_base::config::cordon::CORDONED_LOG_DIRS;
+use quipu_base::topic_names;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::leader_selection::Target;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_metadata::cluster::records::MetadataRecord;
-use quipu_metadata::cluster::topic_names;
 use quipu_metadata::cluster::view::Movement;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::time::Instant;

@@ -30,6 +30,7 @@ use quipu_replicas::Replicas;
 use quipu_step::interface::HeldRequest;
 use quipu_step::peer::message::ToController;
 use quipu_step::pending_replies::ReceivedRequest;
+use quipu_step::share::snapshot::Verdict;
 use quipu_step::step_context::{StepContext, earliest};
 
 use crate::group::Groups;
@@ -42,7 +43,7 @@ use crate::runtime::node::Node;
 use crate::runtime::producer_ids::ProducerIds;
 use crate::runtime::streams_topics::TopicCreations;
 use crate::runtime::unverified_writes::UnverifiedWrites;
-use crate::share::coordinator::{ShareCoordinator, Verdict};
+use crate::share::coordinator::ShareCoordinator;
 use crate::transaction::{Markers, Transactions};
 
 /// The coordinators on this broker.

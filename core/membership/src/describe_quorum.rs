@@ -1,9 +1,9 @@
 //! DescribeQuorum: the leader of the metadata quorum and the progress of the other nodes, which
 //! only the leader knows.
 
+use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::registered_broker::Endpoint;
-use quipu_metadata::cluster::topic_names::CLUSTER_METADATA;
 use quipu_metadata::quorum::{NodeProgress, Quorum, Voter};
 use quipu_protocol::ids::{BrokerId, LogId, Offset};
 use quipu_protocol::time::{Instant, Now};

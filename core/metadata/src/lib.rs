@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use quipu_base::config::min_isr::MinIsr;
 use quipu_base::config::{BrokerConfig, TopicConfig};
+use quipu_base::topic_names;
 use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_log::replica::messages::Incarnation;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
@@ -33,7 +34,6 @@ use crate::cluster::image::{Configs, MetadataImage};
 use crate::cluster::log_comparison::MetadataPosition;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registered_broker::{DirectoryId, Endpoint, PeerAddress, Registration};
-use crate::cluster::topic_names;
 
 /// The port that a broker registers for clients if it was given no endpoints.
 const DEFAULT_PORT: u16 = 9092;

@@ -203,10 +203,6 @@ pub struct LogRange {
     pub at_least_one: bool,
 }
 
-/// The former name of [`WriteSequence`]. A type alias could not be used as a constructor.
-#[deprecated(note = "renamed to `WriteSequence`")]
-pub use WriteSequence as Mark;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,20 +7,19 @@
 //! Only the shell of the broker that is altered can read its files. So it loads them before the
 //! request is decided, and only for a client that may alter the broker.
 
+use quipu_base::caller::Client;
+use quipu_base::config::AlterOp;
+use quipu_base::config::listener_security::{StoreConfigs, split_store_config};
+use quipu_base::security::acl::Operation;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::records::ConfigOwner;
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::quoted::quoted;
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::resource_type::BROKER;
+use quipu_protocol::wire::{ErrorCode, Request as Api, Response};
 use quipu_step::authorization::refusals::refusal;
 use quipu_step::config_requests;
-
-use crate::caller::Client;
-use crate::config::AlterOp;
-use crate::config::listener_security::{StoreConfigs, split_store_config};
-use crate::ids::BrokerId;
-use crate::quoted::quoted;
-use crate::security::acl::Operation;
-use crate::time::Instant;
-use crate::wire::resource_type::BROKER;
-use crate::wire::{ErrorCode, Request as Api, Response};
 
 /// What a request would do to this broker's keystores and truststores.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,20 +1,19 @@
 //! Requests that alter this broker's log levels (KIP-412; Kafka: `RuntimeLoggerManager`). The levels
 //! are not stored, and changing them needs no controller.
 
+use quipu_base::config::AlterOp;
+use quipu_base::config::log_levels::{LogLevelError, LogLevels};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
+use quipu_protocol::quoted::quoted;
+use quipu_protocol::wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, IncrementalAlterConfigsRequest,
+};
+use quipu_protocol::wire::resource_type::BROKER_LOGGER;
+use quipu_protocol::wire::{ApiKey, ErrorCode, Response};
 use quipu_step::config_requests;
 use quipu_step::interface::Effect;
 use quipu_step::step_context::StepContext;
-
-use crate::config::AlterOp;
-use crate::config::log_levels::{LogLevelError, LogLevels};
-use crate::quoted::quoted;
-use crate::wire::messages::incremental_alter_configs::{
-    AlterConfigsResource, IncrementalAlterConfigsRequest,
-};
-use crate::wire::resource_type::BROKER_LOGGER;
-use crate::wire::{ApiKey, ErrorCode, Response};
 
 /// Takes the loggers out of a request, and alters them. Returns their results, if it has any.
 pub(crate) fn alter_loggers(

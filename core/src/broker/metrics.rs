@@ -9,15 +9,15 @@ use quipu_log::log::Log;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_metadata::cluster::remote::remote_log::RemoteLog;
 use quipu_metadata::quorum::Quorum;
+use quipu_protocol::ids::{BrokerId, LogId, Offset, TopicId};
 
 use crate::broker::Broker;
 use crate::broker::router::Router;
 use crate::broker::view::QuorumView;
-use crate::ids::{BrokerId, LogId, Offset, TopicId};
 
 pub use crate::broker::client_metrics::pushes::ClientPush;
-pub use quipu_remote::RemoteCounts;
-pub use quipu_replicas::{Produced, ReplicaChanges, ScrubProgress};
+use quipu_remote::RemoteCounts;
+use quipu_replicas::{Produced, ReplicaChanges, ScrubProgress};
 
 /// The figures of the broker as a whole.
 #[derive(Clone, Debug)]

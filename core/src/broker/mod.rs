@@ -12,29 +12,24 @@ pub mod status_configs;
 pub mod view;
 
 pub use listener_stores::StoreChange;
-pub use quipu_metadata::bounds;
-pub use quipu_replicas::Location;
-pub use quipu_step::authorization::refusals::refusal;
-pub use quipu_step::authorization::request_parts::names_topic;
-pub use quipu_step::{history, interface, log_line};
 
 #[cfg(test)]
 mod tests;
 
+use quipu_base::config::BrokerConfig;
+use quipu_base::config::log_levels::LogLevels;
 use quipu_membership::StartOptions;
 use quipu_metadata::bounds::Bounds;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::registered_broker::Endpoint;
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId};
+use quipu_protocol::time::{Instant, Now};
 use quipu_step::interface::{Effect, Input};
 use quipu_step::step_context::{Outbox, StepContext};
+use quipu_storage::lanes::LaneLayout;
+use quipu_storage::ops::Recovered;
 
 use crate::broker::router::Router;
-use crate::config::BrokerConfig;
-use crate::config::log_levels::LogLevels;
-use crate::ids::{BrokerId, LeaderEpoch, LogId};
-use crate::storage::lanes::LaneLayout;
-use crate::storage::ops::Recovered;
-use crate::time::{Instant, Now};
 
 /// The broker state machine. See [`Broker::step`].
 pub struct Broker {
@@ -185,15 +180,4 @@ impl Broker {
         self.router.metadata.set_supported_level(level);
         self
     }
-}
-
-/// The former name of [`interface`].
-#[deprecated(note = "renamed to `interface`")]
-pub mod door {
-    pub use super::interface::*;
-}
-
-/// The operator's options for one start.
-pub mod startup_checks {
-    pub use quipu_membership::StartOptions;
 }

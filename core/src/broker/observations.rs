@@ -1,20 +1,20 @@
-//! What one broker contributes to the judgement of its cluster's health ([`crate::health`]).
+//! What one broker contributes to the judgement of its cluster's health ([`quipu_base::health`]).
 
 use std::collections::BTreeMap;
 
-use quipu_metadata::cluster::topic_names;
+use quipu_base::health::finding::Expectations;
+use quipu_base::health::observations::{BrokerView, Observations, QuorumState, QuorumView};
+use quipu_base::health::problem::Problem;
+use quipu_base::topic_names;
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::time::Now;
+use quipu_protocol::wire::messages::metadata::{
+    MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
+};
 
 use crate::broker::metrics::PartitionMetrics;
 use crate::broker::router::Router;
 use crate::broker::{Broker, own_status};
-use crate::health::finding::Expectations;
-use crate::health::observations::{BrokerView, Observations, QuorumState, QuorumView};
-use crate::health::problem::Problem;
-use crate::ids::BrokerId;
-use crate::time::Now;
-use crate::wire::messages::metadata::{
-    MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
-};
 
 impl Broker {
     /// Returns the problems that keep this broker from being ready.

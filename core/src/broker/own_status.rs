@@ -1,21 +1,21 @@
-//! This broker's typed status ([`crate::health`]), collected from its parts.
+//! This broker's typed status ([`quipu_base::health`]), collected from its parts.
 
 use std::collections::BTreeMap;
 
+use quipu_base::balancer::reasons::Exclusion;
+use quipu_base::health::problem::Problem;
+use quipu_base::health::status::BrokerStatus;
 use quipu_controller::{ActiveController, OFFSETS_FACTOR};
 use quipu_coordinators::Coordinators;
 use quipu_membership::Membership;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::balancer::state::Exclusion;
 use quipu_metadata::quorum::Quorum;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::quoted::quoted;
+use quipu_protocol::time::{Instant, Now};
 use quipu_replicas::Replicas;
 
 use crate::broker::router::Router;
-use crate::health::problem::Problem;
-use crate::health::status::BrokerStatus;
-use crate::ids::LogId;
-use crate::quoted::quoted;
-use crate::time::{Instant, Now};
 
 /// The most share groups whose dead letters are reported.
 const GROUPS_SHOWN: usize = 20;

@@ -3,22 +3,20 @@
 
 use std::collections::BTreeSet;
 
-use quipu_coordinators::group::HISTORY;
+use quipu_base::config::broker::RESTORED_AT;
+use quipu_base::config::{BrokerConfig, ConfigEntry, Kind, Source};
+use quipu_base::health::code::Code;
+use quipu_base::health::problem::Problem;
+use quipu_base::health::status::{BrokerStatus, STATUS};
+use quipu_base::status::{HISTORY, TRAFFIC};
 use quipu_membership::Membership;
+use quipu_protocol::time::Now;
 use quipu_remote::Remote;
 use quipu_replicas::Replicas;
 use quipu_step::history::History;
 
 use crate::broker::own_status;
 use crate::broker::router::Router;
-use crate::config::broker::RESTORED_AT;
-use crate::config::{BrokerConfig, ConfigEntry, Kind, Source};
-use crate::health::code::Code;
-use crate::health::problem::Problem;
-use crate::health::status::{BrokerStatus, STATUS};
-use crate::time::Now;
-
-pub use quipu_base::status::TRAFFIC;
 
 /// How far a broker's wall clock is from the others. It is shown among the configs, since Kafka has
 /// no request for it.

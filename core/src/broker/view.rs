@@ -1,5 +1,9 @@
 //! Read access for checkers and shells. Nothing here changes state.
 
+use quipu_base::caller::Client;
+use quipu_base::config::remote::RemoteConfig;
+use quipu_base::security::state::{ScramName, ScramSecret};
+use quipu_base::status::ClusterEvent;
 use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_coordinators::group::GroupView;
 use quipu_coordinators::transaction::TransactionView;
@@ -7,20 +11,16 @@ use quipu_log::log::Log;
 use quipu_log::replica::Role;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::quorum::Quorum;
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogDirId, LogId, Offset};
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::Request as Api;
 use quipu_replicas::{Location, Replica};
-use quipu_step::history::ClusterEvent;
 use quipu_step::interface::Backpressure;
 use quipu_step::peer::handshake::Me;
+use quipu_storage::placement::Placement;
 
 use crate::broker::Broker;
 use crate::broker::listener_stores::{self, StoreChange};
-use crate::caller::Client;
-use crate::config::remote::RemoteConfig;
-use crate::ids::{BrokerId, LeaderEpoch, LogDirId, LogId, Offset};
-use crate::security::state::{ScramName, ScramSecret};
-use crate::storage::placement::Placement;
-use crate::time::Instant;
-use crate::wire::Request as Api;
 
 /// The state of the metadata quorum, as this broker sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -202,7 +202,7 @@ impl Broker {
     }
 
     /// Returns the bytes that a lane may take into [one
-    /// round](crate::storage::lanes::round_length).
+    /// round](quipu_storage::lanes::round_length).
     pub fn round_bytes(&self) -> usize {
         self.router.replicas.round_bytes(&self.router.metadata)
     }

@@ -3,14 +3,14 @@
 
 use std::vec::IntoIter;
 
+use quipu_protocol::record::check::{self, CheckContext, Rules, TopicRules};
+use quipu_protocol::record::compress::Demand;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_step::interface::{Produce, ProduceTopic};
-
-use crate::record::check;
-use crate::record::check::{CheckContext, Rules, TopicRules};
-use crate::record::compress::Demand;
-use crate::time::Timestamp;
-use crate::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use crate::wire::version_flags::VersionFlags;
 
 /// A produce request of which some batches have been checked.
 #[derive(Debug)]

@@ -9,5 +9,3 @@ pub mod records;
 pub mod replies;
 pub mod request_decoding;
 mod telemetry;
-
-pub use quipu_base::sasl;

@@ -59,10 +59,6 @@ impl<T> ProducerQueue<T> {
     }
 }
 
-/// The former name of [`QueuePosition`].
-#[deprecated(note = "renamed to `QueuePosition`")]
-pub type Place = QueuePosition;
-
 #[cfg(test)]
 mod tests {
     use super::*;

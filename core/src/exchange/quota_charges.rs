@@ -4,14 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_base::caller::Client;
+use quipu_base::security::quota_throttle_time::Throttles;
+use quipu_base::security::quotas::{QuotaType, Quotas};
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::{self, ApiKey, Records, Response};
 use quipu_step::interface::Request;
-
-use crate::caller::Client;
-use crate::security::quota_throttle_time::Throttles;
-use crate::security::quotas::{QuotaType, Quotas};
-use crate::time::Instant;
-use crate::wire;
-use crate::wire::{ApiKey, Records, Response};
 
 /// The longest that a new connection waits for its quota. Then it is closed (KIP-612).
 pub const CONNECTION_WAIT: Duration = Duration::from_secs(1);
@@ -164,9 +162,10 @@ impl QuotaMeter {
 
 #[cfg(test)]
 mod tests {
+    use quipu_base::security::quotas::{Entity, Name, Rate};
+    use quipu_protocol::wire::messages::share_fetch::ShareFetchRequest;
+
     use super::*;
-    use crate::security::quotas::{Entity, Name, Rate};
-    use crate::wire::messages::share_fetch::ShareFetchRequest;
 
     /// The header of a produce request from the client `c`.
     const PRODUCE: &[u8] = b"\0\0\0\x09\0\0\0\x01\0\x01c";

@@ -1,10 +1,10 @@
 //! Responses whose records are still on disk.
 
-use crate::ids::LogRange;
-use crate::storage::error::ReadError;
-use crate::storage::reader::Chunks;
-use crate::wire::messages::fetch::{AbortedTransaction, FetchResponse, PartitionData};
-use crate::wire::{ErrorCode, Records, Response};
+use quipu_protocol::ids::LogRange;
+use quipu_protocol::wire::messages::fetch::{AbortedTransaction, FetchResponse, PartitionData};
+use quipu_protocol::wire::{ErrorCode, Records, Response};
+use quipu_storage::error::ReadError;
+use quipu_storage::reader::Chunks;
 
 /// Returns true if records of this response must still be read from disk.
 pub fn is_on_disk(answer: &Response) -> bool {
@@ -110,10 +110,10 @@ fn partitions_mut(fetch: &mut FetchResponse) -> impl Iterator<Item = &mut Partit
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use quipu_protocol::ids::{LogId, Offset};
+    use quipu_protocol::wire::messages::fetch::FetchableTopicResponse;
 
     use super::*;
-    use crate::ids::{LogId, Offset};
-    use crate::wire::messages::fetch::FetchableTopicResponse;
 
     /// Simulates a disk on which only partition 0 can be read.
     fn first(range: LogRange, otherwise: fn(String) -> ReadError) -> Result<Chunks, ReadError> {

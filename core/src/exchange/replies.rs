@@ -6,9 +6,8 @@
 
 use std::collections::VecDeque;
 
-use crate::wire::{ApiKey, Response};
-
-pub use quipu_base::request::OpenRequest;
+use quipu_base::request::OpenRequest;
+use quipu_protocol::wire::{ApiKey, Response};
 
 #[derive(Debug)]
 struct Slot {
@@ -127,14 +126,11 @@ impl Replies {
     }
 }
 
-/// The former name of [`OpenRequest`].
-#[deprecated(note = "renamed to `OpenRequest`")]
-pub type Ask = OpenRequest;
-
 #[cfg(test)]
 mod tests {
+    use quipu_protocol::wire::messages::heartbeat::HeartbeatResponse;
+
     use super::*;
-    use crate::wire::messages::heartbeat::HeartbeatResponse;
 
     fn request(correlation: i32, silent: bool) -> OpenRequest {
         OpenRequest { version: 0, correlation, bytes: 10, silent, ..OpenRequest::default() }

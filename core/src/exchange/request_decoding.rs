@@ -2,18 +2,16 @@
 //! client metrics, outside the machine.
 
 use bytes::Bytes;
-use quipu_base::request::answer_versions;
+use quipu_base::request::{OpenRequest, answer_versions};
+use quipu_protocol::record::check::Rules;
+use quipu_protocol::record::compress::Demand;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{self, ApiKey, Response, Unreadable, api_versions};
 use quipu_step::interface::{Request, Telemetry};
 
 use crate::exchange::batch_check_queue::Unchecked;
-use crate::exchange::replies::OpenRequest;
 use crate::exchange::telemetry;
-use crate::record::check::Rules;
-use crate::record::compress::Demand;
-use crate::time::Timestamp;
-use crate::wire;
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ApiKey, Response, Unreadable, api_versions};
 
 /// If batches may together decompress to more bytes than this, they are not checked in one go. The
 /// estimate is far too high for most codecs; in practice such a check takes a few milliseconds.
@@ -168,12 +166,15 @@ impl Decoded {
 
 #[cfg(test)]
 mod tests {
+    use quipu_protocol::ids::TopicId;
+    use quipu_protocol::record::check::TopicRules;
+    use quipu_protocol::record::{BatchBuilder, Codec};
+    use quipu_protocol::wire::messages::produce::{
+        PartitionProduceData, ProduceRequest, TopicProduceData,
+    };
+    use quipu_protocol::wire::{ErrorCode, Out, RequestHeader};
+
     use super::*;
-    use crate::ids::TopicId;
-    use crate::record::check::TopicRules;
-    use crate::record::{BatchBuilder, Codec};
-    use crate::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-    use crate::wire::{ErrorCode, Out, RequestHeader};
 
     const ID: TopicId = TopicId([7; 16]);
 

@@ -1,11 +1,10 @@
 //! Decompresses and decodes the metrics of a PushTelemetry request, outside the machine.
 
+use quipu_protocol::record::Codec;
+use quipu_protocol::record::compress::{self, CompressionError, Demand};
+use quipu_protocol::wire::messages::push_telemetry::PushTelemetryRequest;
+use quipu_protocol::wire::{ErrorCode, otlp};
 use quipu_step::interface::Telemetry;
-
-use crate::record::compress::{CompressionError, Demand};
-use crate::record::{Codec, compress};
-use crate::wire::messages::push_telemetry::PushTelemetryRequest;
-use crate::wire::{ErrorCode, otlp};
 
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_base::balancer::command::COMMAND as BALANCER_COMMAND;
 use quipu_base::caller::{Client, ReplyTo};
 use quipu_base::config::AlterOp;
 use quipu_base::config::broker_table::broker_def;
 use quipu_base::config::remote::COMMAND as STORE_COMMAND;
-use quipu_metadata::cluster::balancer::command::COMMAND as BALANCER_COMMAND;
 use quipu_protocol::ids::ConnId;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::time::Instant;

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-pub use quipu_base::status::{ClusterEvent, EventKind};
+use quipu_base::status::{ClusterEvent, EventKind};
 
 /// The most bytes of the text of an event.
 const TEXT_BYTES: usize = 1_000;
@@ -65,9 +65,10 @@ fn line_bytes(event: &ClusterEvent) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use quipu_protocol::ids::Offset;
     use quipu_protocol::time::Timestamp;
+
+    use super::*;
 
     fn event(kind: EventKind, text: &str) -> ClusterEvent {
         let position = Some(Offset(i64::MIN));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_base::caller::ReplyTo;
+use quipu_base::caller::{Caller, Client, ReplyTo};
 use quipu_base::config::listener_security::StoreConfigs;
 use quipu_base::config::log_levels::LogLevels;
 use quipu_base::config::remote::AccessKeys;
@@ -33,8 +33,6 @@ use crate::peer::handshake::PeerIdentity;
 use crate::peer::message::{Channel, PeerMessage};
 use crate::share::dead_letters::{DeadLetterOrder, DeadLetters};
 use crate::sweep_order::{SweepOrder, Swept};
-
-pub use quipu_base::caller::{Caller, Client};
 
 /// An input of the state machine.
 #[derive(Debug)]

@@ -4,12 +4,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quipu_base::caller::ReplyTo;
+use quipu_base::status::{ClusterEvent, EventKind};
 use quipu_protocol::ids::{BrokerId, Offset};
 use quipu_protocol::mix::mix;
 use quipu_protocol::time::{Instant, Now, Timestamp};
 
 use crate::audit_log::{Audit, AuditLog};
-use crate::history::{ClusterEvent, EventKind, History};
+use crate::history::History;
 use crate::interface::{Effect, Note};
 use crate::log_line::LogLine;
 use crate::peer::message::{FromController, PeerMessage};

@@ -8,23 +8,23 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use quipu_core::cluster::clock_check::ClockVerdict;
-use quipu_core::ids::{BrokerId, LeaderEpoch, Offset};
-use quipu_core::peer::frame as peer_frame;
-use quipu_core::peer::handshake::{Me, Reception};
-use quipu_core::peer::message::{FromController, PeerMessage};
-use quipu_core::peer::stream_prefix::FRONT;
-use quipu_core::quorum::messages::{
+use quipu_fuzz::actions::{HANG_UP, LOSE_POWER, WAIT, encode_request};
+use quipu_log::replica::divergence::OffsetAndEpoch;
+use quipu_log::replica::messages::Incarnation;
+use quipu_metadata::cluster::clock_check::ClockVerdict;
+use quipu_metadata::quorum::messages::{
     Body, Fetch, Message, QuorumAnswer, QuorumRefusal, QuorumRequest, Vote,
 };
-use quipu_core::quorum::voter_set::Voter;
-use quipu_core::record::{BatchBuilder, Codec};
-use quipu_core::replica::divergence::OffsetAndEpoch;
-use quipu_core::replica::messages::Incarnation;
-use quipu_core::time::Timestamp;
-use quipu_core::wire::{ApiKey, decode_response};
-use quipu_fuzz::actions::{HANG_UP, LOSE_POWER, WAIT, encode_request};
+use quipu_metadata::quorum::voter_set::Voter;
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, Offset};
+use quipu_protocol::record::{BatchBuilder, Codec};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::{ApiKey, decode_response};
 use quipu_sim::attacks::{Form, Rights};
+use quipu_step::peer::frame as peer_frame;
+use quipu_step::peer::handshake::{Me, Reception};
+use quipu_step::peer::message::{FromController, PeerMessage};
+use quipu_step::peer::stream_prefix::FRONT;
 
 fn main() {
     fs::remove_dir_all(seeds()).expect("the old seeds are removed");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quipu_core::wire::WireError;
+use quipu_protocol::wire::WireError;
 
 /// The reason why a connection ends.
 #[derive(Debug)]

@@ -5,22 +5,20 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quipu_base::request::OpenRequest;
 use quipu_core::exchange::records;
-use quipu_core::exchange::replies::OpenRequest;
-use quipu_core::ids::{LogId, LogRange, Offset};
-use quipu_core::storage::error::ReadError;
-use quipu_core::storage::reader::{Chunks, Stretch};
-use quipu_core::time::Instant;
-use quipu_core::wire;
+use quipu_protocol::ids::{LogId, LogRange, Offset};
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire;
+use quipu_storage::error::ReadError;
+use quipu_storage::reader::{Chunks, Stretch};
+use quipu_transport::rt::{self, Either};
 
 use crate::budget::Taken;
 use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::read_ahead::{Claim, Order};
-use crate::connection::read_allowance;
-use crate::connection::remote_reads;
 use crate::connection::state::Connection;
-use crate::rt;
-use crate::rt::Either;
+use crate::connection::{read_allowance, remote_reads};
 use crate::shell::Shell;
 use crate::stats::add;
 

@@ -2,8 +2,8 @@
 //! its memory.
 
 use bytes::{Buf, Bytes, BytesMut};
-use quipu_core::peer::stream_prefix::FRONT;
-use quipu_core::wire::ApiKey;
+use quipu_protocol::wire::ApiKey;
+use quipu_step::peer::stream_prefix::FRONT;
 
 use crate::limits::Limits;
 

@@ -1,7 +1,7 @@
 //! The memory for large requests without records. What is decoded from one, and its response, can be
 //! a hundred times as large as its frame.
 
-use quipu_core::wire::ApiKey;
+use quipu_protocol::wire::ApiKey;
 
 /// The size from which a frame is large, in bytes.
 const LARGE_BYTES: usize = 64 * 1024;

@@ -4,19 +4,16 @@
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use quipu_core::caller::FormerUser;
-use quipu_core::exchange::replies::OpenRequest;
-use quipu_core::exchange::sasl::{FRAME_BYTES, FrameAction, Session};
-use quipu_core::wire;
-use quipu_core::wire::{Out, Response, WireError};
+use quipu_base::caller::FormerUser;
+use quipu_base::request::OpenRequest;
+use quipu_base::sasl::{FRAME_BYTES, FrameAction, Session};
+use quipu_protocol::wire::{self, Out, Response, WireError};
+use quipu_transport::rt::{self, ReadSide, TcpAcks, WriteSide};
+use quipu_transport::security::{HandshakeFailure, Security, SecurityError, User};
 
 use crate::connection::frames::PREFIX;
 use crate::driver::Driver;
 use crate::phase::Phase;
-use crate::rt;
-use crate::rt::{ReadSide, TcpAcks, WriteSide};
-use crate::security::SecurityError;
-use crate::security::{HandshakeFailure, Security, User};
 use crate::socket_writes::write_all;
 
 /// The longest time for a whole login.

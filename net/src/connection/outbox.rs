@@ -1,17 +1,17 @@
 //! The responses of one connection: completed in any order, sent in request order.
 
 use std::collections::VecDeque;
-use std::io;
-use std::io::IoSlice;
+use std::io::{self, IoSlice};
 
 use bytes::Bytes;
+use quipu_base::request::OpenRequest;
 use quipu_core::exchange::records;
-use quipu_core::exchange::replies::{OpenRequest, Replies};
-use quipu_core::ids::LogId;
-use quipu_core::wire;
+use quipu_core::exchange::replies::Replies;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire;
+use quipu_transport::rt::WriteSide;
 
 use crate::connection::read_ahead::Ahead;
-use crate::rt::WriteSide;
 use crate::socket_writes::{PIECES, advance, slices};
 
 /// Responses are gathered up to about this many bytes before they are written.
@@ -196,13 +196,13 @@ impl Outbox {
 mod tests {
     use std::sync::Arc;
 
+    use quipu_protocol::ids::{LogRange, Offset};
+    use quipu_protocol::time::Instant;
+    use quipu_protocol::wire::messages::heartbeat::HeartbeatResponse;
+    use quipu_storage::reader::{Sources, Stretch};
+
     use super::*;
     use crate::budget::Budget;
-    use quipu_core::ids::LogRange;
-    use quipu_core::ids::Offset;
-    use quipu_core::storage::reader::{Sources, Stretch};
-    use quipu_core::time::Instant;
-    use quipu_core::wire::messages::heartbeat::HeartbeatResponse;
 
     #[test]
     fn throttling_response_is_sent_at_once_with_the_throttle_time() {

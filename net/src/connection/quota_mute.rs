@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use quipu_core::time::Instant;
+use quipu_protocol::time::Instant;
 
 use crate::connection::state::Connection;
 use crate::stats::add;

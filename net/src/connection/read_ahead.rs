@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_core::ids::{LogId, LogRange, Offset};
-use quipu_core::storage::reader::Stretch;
-use quipu_core::time::Instant;
+use quipu_protocol::ids::{LogId, LogRange, Offset};
+use quipu_protocol::time::Instant;
+use quipu_storage::reader::Stretch;
 
 use crate::budget::{Budget, Taken};
 
@@ -169,7 +169,7 @@ pub(crate) struct Order {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quipu_core::storage::reader::Sources;
+    use quipu_storage::reader::Sources;
 
     use super::*;
 

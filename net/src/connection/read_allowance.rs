@@ -4,7 +4,7 @@
 //! ones would take the whole budget. So responses get smaller as the budget fills, and their
 //! partitions take turns.
 
-use quipu_core::ids::{LogId, LogRange};
+use quipu_protocol::ids::{LogId, LogRange};
 
 use crate::budget::Budget;
 use crate::connection::read_ahead::CONNECTION_BYTES;

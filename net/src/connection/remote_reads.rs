@@ -3,16 +3,15 @@
 use std::time::Duration;
 
 use quipu_core::exchange::records;
-use quipu_core::ids::LogRange;
-use quipu_core::storage::reader::Chunks;
-use quipu_core::wire;
+use quipu_protocol::ids::LogRange;
+use quipu_protocol::wire;
+use quipu_storage::reader::Chunks;
+use quipu_transport::rt::{self, Either};
 
 use crate::budget::Taken;
 use crate::connection::close_reason::End;
 use crate::connection::read_allowance;
 use crate::connection::state::Connection;
-use crate::rt;
-use crate::rt::Either;
 
 /// Fills the partitions whose records are remote with those that have arrived, and leaves the others
 /// without records. It waits for the store only if the response has nothing else, and holds no memory

@@ -7,29 +7,26 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quipu_base::caller::{Caller, Client};
+use quipu_base::sasl::{FrameAction, Session};
 use quipu_core::broker::StoreChange;
-use quipu_core::broker::interface::{Backpressure, Input, Request};
-use quipu_core::caller::{Caller, Client};
 use quipu_core::exchange::quota_charges::{RequestHead, pause_before_counting_ms};
 use quipu_core::exchange::replies::is_pipelined;
-use quipu_core::exchange::request_decoding;
-use quipu_core::exchange::request_decoding::{Decoded, Entry, LONG_CHECK_BYTES};
-use quipu_core::exchange::sasl::{FrameAction, Session};
-use quipu_core::time::Instant;
-use quipu_core::wire;
+use quipu_core::exchange::request_decoding::{self, Decoded, Entry, LONG_CHECK_BYTES};
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire;
+use quipu_step::interface::{Backpressure, Input, Request};
+use quipu_transport::rt::{self, Either, ReadSide, TcpAcks};
 
 use crate::budget::Taken;
 use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::frames::{Frames, PREFIX};
-use crate::connection::large_requests;
 use crate::connection::login::LoggedIn;
 use crate::connection::outbox::Awaited;
-use crate::connection::response_writer;
 use crate::connection::state::Connection;
+use crate::connection::{large_requests, response_writer};
 use crate::driver::Driver;
 use crate::keystore_changes;
-use crate::rt;
-use crate::rt::{Either, ReadSide, TcpAcks};
 use crate::stats::add;
 
 /// A frame larger than this takes its bytes from the shared budget before it is read, a smaller one

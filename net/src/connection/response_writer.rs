@@ -6,16 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use quipu_core::exchange::replies::OpenRequest;
-use quipu_core::wire;
+use quipu_base::request::OpenRequest;
+use quipu_protocol::wire;
+use quipu_transport::rt::{self, Either, WriteSide};
 
 use crate::connection::close_reason::End;
 use crate::connection::disk_reads::{read_records, start_read_ahead};
 use crate::connection::outbox::{Next, Outbox, WriteCounts, Written};
 use crate::connection::read_ahead::Order;
 use crate::connection::state::Connection;
-use crate::rt;
-use crate::rt::{Either, WriteSide};
 use crate::socket_writes;
 use crate::stats::add;
 

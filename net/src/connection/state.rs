@@ -5,16 +5,16 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quipu_core::caller::Client;
-use quipu_core::exchange::replies::OpenRequest;
-use quipu_core::ids::ConnId;
-use quipu_core::time::Instant;
-use quipu_core::wire;
+use quipu_base::caller::Client;
+use quipu_base::request::OpenRequest;
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire;
+use quipu_transport::rt::{Notify, WriteSide};
 
 use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::outbox::{Awaited, Next, Outbox};
 use crate::connection::transfer::Transfer;
-use crate::rt::{Notify, WriteSide};
 use crate::shell::Shell;
 use crate::stats::add;
 use crate::traffic;

@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use quipu_core::time::Instant;
+use quipu_protocol::time::Instant;
 
 use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::state::Connection;

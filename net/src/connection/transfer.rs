@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
-use quipu_core::time::Instant;
+use quipu_protocol::time::Instant;
 
 /// One direction of a connection. One task writes it, and the check of deadlines reads it.
 #[derive(Debug, Default)]

@@ -3,14 +3,14 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use quipu_core::disk::Disk;
-use quipu_core::ids::WriteSequence;
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::storage::round_pipeline::{NextRound, RoundPipeline, RoundSync};
-use quipu_core::storage::store::Store;
-use quipu_core::storage::sync_depth::SyncDepth;
-use quipu_core::storage::written_round::Synced;
-use quipu_core::time::Instant;
+use quipu_protocol::ids::WriteSequence;
+use quipu_protocol::time::Instant;
+use quipu_storage::disk::Disk;
+use quipu_storage::ops::StoreOp;
+use quipu_storage::round_pipeline::{NextRound, RoundPipeline, RoundSync};
+use quipu_storage::store::Store;
+use quipu_storage::sync_depth::SyncDepth;
+use quipu_storage::written_round::Synced;
 
 use crate::lane::queue::Lane;
 use crate::lane::sync_delay::Pace;

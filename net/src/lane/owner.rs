@@ -2,8 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use quipu_core::storage::error::LogDirFailure;
-use quipu_core::storage::ops::Stored;
+use quipu_storage::error::LogDirFailure;
+use quipu_storage::ops::Stored;
 
 use crate::lane::queue::Lane;
 use crate::shell::Shell;

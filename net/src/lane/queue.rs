@@ -6,11 +6,11 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quipu_core::ids::{LaneId, WriteSequence};
-use quipu_core::storage::ops::StoreOp;
+use quipu_protocol::ids::{LaneId, WriteSequence};
+use quipu_storage::ops::StoreOp;
+use quipu_transport::rt::Bell;
 
 use crate::reused_buffer;
-use crate::rt::Bell;
 
 /// The queue between the machine and the workers of a lane.
 #[derive(Debug)]

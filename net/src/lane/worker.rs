@@ -8,17 +8,17 @@ use std::io;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quipu_core::disk::Disk;
-use quipu_core::storage::round_pipeline::RoundSync;
-use quipu_core::storage::store::Store;
-use quipu_core::storage::sync_depth::MOST_SYNCS;
-use quipu_core::storage::written_round::{Synced, SyncedRound, WrittenRound};
-use quipu_core::time::Instant;
+use quipu_protocol::time::Instant;
+use quipu_storage::disk::Disk;
+use quipu_storage::round_pipeline::RoundSync;
+use quipu_storage::store::Store;
+use quipu_storage::sync_depth::MOST_SYNCS;
+use quipu_storage::written_round::{Synced, SyncedRound, WrittenRound};
+use quipu_transport::rt::{self, Bell};
 
 use crate::lane::jobs::{Job, Jobs, Moment, Writer};
 use crate::lane::owner::LaneOwner;
 use crate::lane::queue::Lane;
-use crate::rt::{self, Bell};
 use crate::stats::add;
 
 /// One worker for each sync, and one that writes or reports meanwhile.

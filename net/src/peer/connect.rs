@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-
-use crate::rt::{self, ReadSide, WriteSide};
-use crate::security::Security;
+use quipu_transport::rt::{self, ReadSide, WriteSide};
+use quipu_transport::security::Security;
 
 /// How long a lookup may take before another one begins beside it.
 const NEXT_LOOKUP: Duration = Duration::from_secs(3);

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quipu_core::cluster::features::FeatureLevel;
-use quipu_core::peer::frame::KEEP_ALIVE;
-use quipu_core::peer::handshake::{Hello, Reception, SPEAKS, newest_read, validate_welcome};
-use quipu_core::peer::message::Channel;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_step::peer::frame::KEEP_ALIVE;
+use quipu_step::peer::handshake::{Hello, Reception, SPEAKS, newest_read, validate_welcome};
+use quipu_step::peer::message::Channel;
+use quipu_transport::rt::{self, Either, WriteSide};
 
 use crate::peer::connect;
 use crate::peer::error::{HandshakeReadError, LinkError, StreamError};
@@ -19,8 +20,6 @@ use crate::peer::outage::{Down, Outage};
 use crate::peer::shared::Shared;
 use crate::peer::stream::Stream;
 use crate::phase::Phase;
-use crate::rt;
-use crate::rt::{Either, WriteSide};
 use crate::socket_writes;
 use crate::stats::add;
 

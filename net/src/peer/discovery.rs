@@ -8,18 +8,16 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::handshake::{Hello, Reception};
-use quipu_core::peer::join_probe;
-use quipu_core::peer::{handshake, id_probe};
+use quipu_protocol::ids::BrokerId;
+use quipu_step::peer::handshake::{self, Hello, Reception};
+use quipu_step::peer::{id_probe, join_probe};
+use quipu_transport::rt::{self, Listener, ReadSide, WriteSide};
+use quipu_transport::security::Security;
 
 use crate::node::bind_for_peers;
 use crate::peer::connect;
 use crate::peer::error::{DiscoveryError, HandshakeReadError, InvalidFrame};
 use crate::peer::stream::Stream;
-use crate::rt;
-use crate::rt::{Listener, ReadSide, WriteSide};
-use crate::security::Security;
 use crate::socket_writes::write_all;
 
 /// The longest time for one request, or one answer.

@@ -3,13 +3,12 @@
 use std::io;
 use std::time::Duration;
 
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::frame::FrameError;
-use quipu_core::peer::handshake::HandshakeError;
-use quipu_core::peer::stream_prefix::ForeignStream;
-
-use crate::client::ConnectError;
-use crate::security::HandshakeFailure;
+use quipu_protocol::ids::BrokerId;
+use quipu_step::peer::frame::FrameError;
+use quipu_step::peer::handshake::HandshakeError;
+use quipu_step::peer::stream_prefix::ForeignStream;
+use quipu_transport::client::ConnectError;
+use quipu_transport::security::HandshakeFailure;
 
 /// A frame that cannot be read, with the reason that its decoder gives.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

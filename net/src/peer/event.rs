@@ -1,9 +1,8 @@
 //! The events that the links report about other brokers.
 
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::handshake::PeerIdentity;
-use quipu_core::peer::message::Channel;
-use quipu_core::peer::message::PeerMessage;
+use quipu_protocol::ids::BrokerId;
+use quipu_step::peer::handshake::PeerIdentity;
+use quipu_step::peer::message::{Channel, PeerMessage};
 
 /// An event about another broker.
 #[derive(Debug)]

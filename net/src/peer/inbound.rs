@@ -6,15 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::frame::PROGRESS_INTERVAL;
-use quipu_core::peer::frame::{KEEP_ALIVE, LARGEST_FRAME};
-use quipu_core::peer::handshake::{Hello, Reception};
-use quipu_core::peer::join_probe;
-use quipu_core::peer::message::Channel;
-use quipu_core::peer::message::PeerMessage;
-use quipu_core::peer::stream_prefix::ForeignStream;
-use quipu_core::peer::{frame, id_probe, kafka_clients};
+use quipu_protocol::ids::BrokerId;
+use quipu_step::peer::frame::{self, KEEP_ALIVE, LARGEST_FRAME, PROGRESS_INTERVAL};
+use quipu_step::peer::handshake::{Hello, Reception};
+use quipu_step::peer::message::{Channel, PeerMessage};
+use quipu_step::peer::stream_prefix::ForeignStream;
+use quipu_step::peer::{id_probe, join_probe, kafka_clients};
+use quipu_transport::rt::{self, Either, OwnedSemaphorePermit, ReadSide, WriteSide};
+use quipu_transport::security::HandshakeFailure;
 
 use crate::peer::error::{AdmitError, HandshakeReadError, InboundError, InvalidFrame, StreamError};
 use crate::peer::event::{Deliver, PeerEvent};
@@ -22,9 +21,6 @@ use crate::peer::link_changes;
 use crate::peer::shared::{InboundConnection, Shared};
 use crate::peer::stream::Stream;
 use crate::phase::Phase;
-use crate::rt;
-use crate::rt::{Either, OwnedSemaphorePermit, ReadSide, WriteSide};
-use crate::security::HandshakeFailure;
 use crate::socket_writes::write_all;
 use crate::stats::add;
 

@@ -7,12 +7,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::message::Channel;
-use quipu_core::time::Instant;
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::time::Instant;
+use quipu_step::peer::message::Channel;
+use quipu_transport::rt::Notify;
 
 use crate::peer::queue::{Queue, Taken};
-use crate::rt::Notify;
 
 /// A link to another broker. Its dialer task holds it, and so does the list of links while it is
 /// wanted.

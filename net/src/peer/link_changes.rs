@@ -4,17 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::handshake;
-use quipu_core::peer::handshake::{Hello, Me};
-use quipu_core::peer::message::Channel;
+use quipu_protocol::ids::BrokerId;
+use quipu_step::peer::handshake::{self, Hello, Me};
+use quipu_step::peer::message::Channel;
+use quipu_transport::rt::Notify;
 
 use crate::peer::dialer;
 use crate::peer::error::AdmitError;
 use crate::peer::link::Link;
 use crate::peer::queue::Queue;
 use crate::peer::shared::{InboundConnection, InboundEntry, PeerTable, Shared};
-use crate::rt::Notify;
 
 /// Up to so many other brokers, all links connect at once. A link that is up shows at once when the
 /// other broker dies.

@@ -6,11 +6,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_transport::rt::{self, Either, Listener, ReadSide, Semaphore, WriteSide};
+
 use crate::peer::event::Deliver;
 use crate::peer::inbound::{self, AcceptedPeer};
 use crate::peer::shared::Shared;
 use crate::phase::Phase;
-use crate::rt::{self, Either, Listener, ReadSide, Semaphore, WriteSide};
 use crate::stats::add;
 
 /// The pause after a failed accept. As a rule, the process is out of file descriptors then.

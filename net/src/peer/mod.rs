@@ -29,15 +29,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::frame;
-use quipu_core::peer::message::PeerMessage;
+use quipu_protocol::ids::BrokerId;
+use quipu_step::peer::frame;
+use quipu_step::peer::message::PeerMessage;
+use quipu_transport::rt::{self, Listener};
 
 use crate::peer::event::Deliver;
 use crate::peer::listener::PeerListener;
 use crate::peer::shared::Shared;
 use crate::phase::Phase;
-use crate::rt::{self, Listener};
 use crate::stats::add;
 
 pub use counts::PeerCounts;
@@ -48,10 +48,6 @@ pub use options::{PeerLimits, PeerOptions};
 
 /// The time between two checks whether a stopping broker has written all its messages.
 const DRAIN_PAUSE: Duration = Duration::from_millis(2);
-
-/// The former name of [`PeerEvent`].
-#[deprecated(note = "renamed to `PeerEvent`")]
-pub type Heard = PeerEvent;
 
 /// The links of one broker to all others. Dropping it ends them.
 pub struct Peers {

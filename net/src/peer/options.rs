@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::backoff::Backoff;
-use quipu_core::peer::handshake::Me;
+use quipu_protocol::ids::BrokerId;
+use quipu_step::peer::backoff::Backoff;
+use quipu_step::peer::handshake::Me;
+use quipu_transport::security::Security;
 
 use crate::peer::queue::Bounds;
-use crate::security::Security;
 
 /// The options for the links to other brokers.
 #[derive(Clone, Debug)]

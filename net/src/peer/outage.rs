@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quipu_core::time::Instant;
+use quipu_protocol::time::Instant;
 
 use crate::peer::error::LinkError;
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quipu_core::time::Instant;
+use quipu_protocol::time::Instant;
 
 /// Messages are gathered up to about this many bytes before they are written.
 const GATHER_BYTES: usize = 256 * 1024;

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use bytes::Bytes;
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::handshake::{self, Me, PeerIdentity};
-use quipu_core::peer::message::Channel;
+use quipu_protocol::ids::BrokerId;
+use quipu_step::peer::handshake::{self, Me, PeerIdentity};
+use quipu_step::peer::message::Channel;
+use quipu_transport::rt::{Clock, Notify, Spawner};
+use quipu_transport::security::Security;
 
 use crate::client_warnings::ClientWarnings;
 use crate::peer::counts::PeerStats;
@@ -15,8 +17,6 @@ use crate::peer::event::{Deliver, PeerEvent};
 use crate::peer::link::{Link, LinkStatus};
 use crate::peer::options::PeerLimits;
 use crate::phase::Phases;
-use crate::rt::{Clock, Notify, Spawner};
-use crate::security::Security;
 use crate::stats::add;
 
 /// The resources and connections that all links of one broker share.

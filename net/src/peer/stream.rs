@@ -2,13 +2,12 @@
 //! reserves its memory.
 
 use bytes::{Buf, Bytes, BytesMut};
-use quipu_core::peer::frame::PREFIX_BYTES;
-use quipu_core::peer::handshake::MAX_HANDSHAKE_BYTES;
-use quipu_core::peer::stream_prefix::FRONT;
-use quipu_core::peer::{frame, stream_prefix};
+use quipu_step::peer::frame::{self, PREFIX_BYTES};
+use quipu_step::peer::handshake::MAX_HANDSHAKE_BYTES;
+use quipu_step::peer::stream_prefix::{self, FRONT};
+use quipu_transport::rt::ReadSide;
 
 use crate::peer::error::{HandshakeReadError, InvalidFrame, StreamError};
-use crate::rt::ReadSide;
 
 /// Room for small frames, many of which arrive at once.
 const WINDOW: usize = 32 * 1024;

@@ -3,16 +3,16 @@
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::Duration;
 
-use quipu_core::broker::Location;
-use quipu_core::broker::interface::Input;
-use quipu_core::config::remote::RemoteConfig;
+use quipu_base::config::remote::RemoteConfig;
 use quipu_core::exchange::downloads::{Arrived, Download, DownloadCache, RemoteRange};
-use quipu_core::ids::LogRange;
-use quipu_core::storage::error::ReadError;
-use quipu_core::storage::reader::Chunks;
+use quipu_protocol::ids::LogRange;
+use quipu_replicas::Location;
+use quipu_step::interface::Input;
+use quipu_storage::error::ReadError;
+use quipu_storage::reader::Chunks;
+use quipu_transport::rt::{self, Clock, Notify};
 
 use crate::remote::storage::RemoteStorage;
-use crate::rt::{self, Clock, Notify};
 
 /// How often a caller asks again without being woken, as when it waits for room.
 const ASK_EVERY: Duration = Duration::from_millis(20);

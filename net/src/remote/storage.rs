@@ -2,8 +2,8 @@
 
 use std::fmt::Debug;
 
-use quipu_core::config::remote::AccessKeys;
-use quipu_core::storage::remote::store::ObjectStore;
+use quipu_base::config::remote::AccessKeys;
+use quipu_storage::remote::store::ObjectStore;
 
 /// An object store with threads of its own. A store that hangs must not take the threads that read
 /// from disk.

@@ -7,6 +7,7 @@ use quipu_base::balancer::command::{BalancerCommand, COMMAND};
 use quipu_base::balancer::reasons::Exclusion;
 use quipu_base::balancer::status::{BalancerStatus, FAILING_DISK, MoveStatus, STATUS};
 use quipu_base::config::balancer::BalancerMode;
+use quipu_base::text::{counted, size};
 use quipu_client::Target;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::messages::describe_configs::{
@@ -18,7 +19,6 @@ use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing};
 use crate::reassignments::progress::{Reassignment, measure};
-use crate::text::{counted, size};
 
 /// The pause between two requests for the status.
 pub const PAUSE: Duration = Duration::from_millis(250);

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_base::config::broker::RESTORED_AT;
 use quipu_base::config::settings::Source;
+use quipu_base::health::observations::BrokerView;
 use quipu_base::health::status::{BrokerStatus, STATUS};
 use quipu_client::{Address, CallError};
 use quipu_protocol::wire::messages::describe_configs::{
@@ -12,7 +13,6 @@ use quipu_protocol::wire::messages::describe_configs::{
 use quipu_protocol::wire::resource_type::BROKER;
 use quipu_protocol::wire::{ErrorCode, Response};
 
-use crate::brokers::BrokerView;
 use crate::connection::Connection;
 use crate::direct::{Call, PATIENCE, call_each};
 use crate::error::is_denial;

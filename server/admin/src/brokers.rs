@@ -1,6 +1,5 @@
 //! Describes and unregisters single brokers.
 
-pub use quipu_base::health::observations::BrokerView;
 use quipu_client::{Target, TopicPartition};
 use quipu_protocol::wire::messages::api_versions::ApiVersionsResponse;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;

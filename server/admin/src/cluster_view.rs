@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-pub use quipu_base::health::observations::QuorumView;
-use quipu_base::health::observations::{Observations, QuorumState};
+use quipu_base::health::observations::{BrokerView, Observations, QuorumState, QuorumView};
+use quipu_base::text::host_and_port;
 use quipu_client::{Address, CallError, Target};
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::messages::describe_cluster::{
@@ -20,13 +20,11 @@ use quipu_protocol::wire::{ErrorCode, Response};
 use tokio::task::JoinSet;
 
 use crate::broker_reports::{BrokerReport, request_reports};
-use crate::brokers::BrokerView;
 use crate::connection::Connection;
 use crate::direct::call_any;
 use crate::error::{BrokerError, QuorumError};
 use crate::older_status::status_of;
 use crate::probe::{LAST_REQUEST_TIMEOUT, MAX_CONCURRENT_REQUESTS, call_at};
-use crate::text::host_and_port;
 
 /// How long a cluster may take to fence a dead broker: Quipu, and any Kafka
 /// (`broker.session.timeout.ms`).

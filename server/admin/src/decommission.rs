@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use quipu_base::balancer::command::BalancerCommand;
 use quipu_base::balancer::decommission::{LastVoter, Member, VoterChanges};
+use quipu_base::health::observations::BrokerView;
 use quipu_client::Target;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::ErrorCode;
@@ -14,7 +15,6 @@ use quipu_protocol::wire::messages::unregister_broker::{
 };
 
 use crate::balancer;
-use crate::brokers::BrokerView;
 use crate::cluster_view::ClusterView;
 use crate::configs::Mode;
 use crate::connection::Connection;

@@ -13,7 +13,7 @@ use quipu_protocol::wire::{ApiKey, ErrorCode};
 pub use self::missing::Missing;
 pub use self::quorum::QuorumError;
 pub use self::reassignment::ReassignmentError;
-use crate::text::{counted, list};
+use quipu_base::text::{counted, list};
 
 /// An error code in a broker's response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -10,7 +10,7 @@ use quipu_protocol::record::RecordHeader;
 use serde_json::{Number, Value};
 
 pub use self::parse::FilterError;
-use crate::text::counted;
+use quipu_base::text::counted;
 
 /// A condition on records.
 #[derive(Clone, Debug, PartialEq)]

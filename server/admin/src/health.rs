@@ -6,6 +6,15 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::time::Duration;
 
+use quipu_base::health::finding::{self, AddedReplicas, Expectations, MIN_INSYNC};
+use quipu_base::health::verdict;
+use quipu_client::Address;
+use quipu_protocol::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
+};
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::resource_type::TOPIC;
+
 use super::cluster_view::ClusterView;
 use crate::answer::Answer;
 use crate::cluster_view::why_no_quorum;
@@ -14,15 +23,6 @@ use crate::direct::{PATIENCE, call_any};
 use crate::error::{AdminError, is_denial};
 use crate::pace::{Pace, TOPICS_AT_ONCE};
 use crate::reassignments::progress::list_all;
-pub use quipu_base::health::finding;
-use quipu_base::health::finding::{AddedReplicas, Expectations, MIN_INSYNC};
-use quipu_base::health::verdict;
-use quipu_client::Address;
-use quipu_protocol::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
-};
-use quipu_protocol::wire::messages::metadata::MetadataResponse;
-use quipu_protocol::wire::resource_type::TOPIC;
 
 /// How long to wait before a broker that is cut off is asked again. It then closes the connection,
 /// and another broker answers.

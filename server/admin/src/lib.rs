@@ -49,5 +49,3 @@ pub mod transactions;
 mod truncated_offsets;
 pub mod users;
 pub mod voters;
-
-pub use quipu_base::text;

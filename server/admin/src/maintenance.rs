@@ -2,14 +2,12 @@
 
 use quipu_base::balancer::reasons::Exclusion;
 use quipu_base::health::voters;
-use quipu_client::maintenance::PlannedStop;
-pub use quipu_client::maintenance::{Hindrance, replicas_behind};
+use quipu_client::maintenance::{Hindrance, PlannedStop};
 
-use crate::balancer;
 use crate::cluster_view::ClusterView;
 use crate::connection::Connection;
 use crate::error::AdminError;
-use crate::health;
+use crate::{balancer, health};
 
 /// Returns the first reason why a broker must not be stopped, if there is one.
 pub async fn hindrance(cluster: &Connection, broker: i32) -> Result<Option<Hindrance>, AdminError> {

@@ -2,8 +2,8 @@
 
 use clap::Args;
 use quipu_admin::configs::{ConfigChanges, Mode, ResourceKind};
-use quipu_admin::text::counted;
 use quipu_admin::topics;
+use quipu_base::text::counted;
 use serde_json::{Map, json};
 
 use crate::arguments::pair;

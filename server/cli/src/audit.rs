@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use clap::Args;
-use quipu_admin::text::named;
+use quipu_base::text::named;
 use quipu_client::{
     Command, ConsumerSettings, Event, Fetched, Isolation, Reset, Start, TopicPartition,
 };
@@ -19,8 +19,7 @@ use self::findings::{Findings, Kind, Place, Records};
 use self::ids::IdSource;
 use crate::error::CommandError;
 use crate::names::TopicName;
-use crate::remote::AUDIT_CLIENT_ID;
-use crate::remote::{Format, Remote, complain_once, put};
+use crate::remote::{AUDIT_CLIENT_ID, Format, Remote, complain_once, put};
 use crate::schema::decoding::DecodeFlags;
 use crate::warning::tell;
 

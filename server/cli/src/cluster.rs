@@ -4,9 +4,9 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use quipu_admin::brokers::BrokerView;
-use quipu_admin::cluster_view::{ClusterView, QuorumView};
+use quipu_admin::cluster_view::ClusterView;
 use quipu_admin::health::Health;
+use quipu_base::health::observations::{BrokerView, QuorumView};
 use quipu_protocol::ids::TopicId;
 use quipu_protocol::wire::messages::describe_quorum::ReplicaState;
 use serde_json::{Value, json};

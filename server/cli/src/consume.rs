@@ -8,9 +8,10 @@ use std::future::Future;
 use clap::Args;
 use quipu_admin::connection::Connection;
 use quipu_admin::filter::Filter;
+use quipu_admin::moment::now;
 use quipu_admin::offsets::{END, START, offsets_at, queries};
-use quipu_admin::text::named;
 use quipu_admin::{group_offsets, topics};
+use quipu_base::text::named;
 use quipu_client::{
     ClientSettings, Command, ConsumerSettings, Isolation, MemberSettings, Reset, Start,
     TopicPartition,
@@ -206,7 +207,7 @@ impl ConsumeArgs {
 
         if let Some(until) = self.until {
             moment::warn_if_implausible(until);
-            if until > moment::now() {
+            if until > now() {
                 warn("--until lies in the future; reading stops at the present end");
             }
         }

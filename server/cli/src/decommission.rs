@@ -5,11 +5,11 @@ use clap::Args;
 use quipu_admin::configs::Mode;
 use quipu_admin::connection::Connection;
 use quipu_admin::decommission::{self, Plan};
-use quipu_admin::text::{counted, list};
 use quipu_admin::{balancer, voters};
 use quipu_base::balancer::command::BalancerCommand;
 use quipu_base::balancer::decommission::{Cancelled, Step, are_empty};
 use quipu_base::balancer::reasons::Exclusion;
+use quipu_base::text::{counted, list};
 use quipu_protocol::ids::BrokerId;
 use serde_json::json;
 

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use quipu_admin::error::Partial;
+use quipu_admin::moment::now;
 use quipu_admin::record_deletion::{self, Before, Deletion};
 use serde_json::{Value, json};
 
@@ -33,7 +34,7 @@ pub(crate) struct DeleteRecordsArgs {
 fn before(text: &str) -> Result<Before, ArgumentError> {
     match (text, moment::parse_position(text).transpose()?, text.parse::<i64>()) {
         ("end" | "latest", ..) => Ok(Before::End),
-        (_, Some(time), _) if time > moment::now() => {
+        (_, Some(time), _) if time > now() => {
             Err(ArgumentError::DeletionInFuture { text: text.to_string() })
         }
         (_, Some(time), _) => Ok(Before::Time(time.0)),

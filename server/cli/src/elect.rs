@@ -2,7 +2,7 @@
 
 use clap::{ArgGroup, Args};
 use quipu_admin::elections::{self, ElectionType};
-use quipu_admin::text::named;
+use quipu_base::text::named;
 use serde_json::{Value, json};
 
 use crate::error::CommandError;

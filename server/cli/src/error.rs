@@ -6,10 +6,10 @@ use std::io;
 use std::path::PathBuf;
 
 use quipu_admin::error::{AdminError, BrokerError, QuorumError};
-use quipu_admin::maintenance::Hindrance;
 use quipu_admin::moment::TimeError;
-use quipu_admin::text::counted;
 use quipu_base::security::acl::{Operation, ResourceType};
+use quipu_base::text::counted;
+use quipu_client::maintenance::Hindrance;
 use quipu_client::{Failure, TopicPartition};
 use quipu_protocol::ids::Offset;
 use quipu_security::error::SecurityError;

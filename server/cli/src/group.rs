@@ -4,19 +4,20 @@ use clap::{Args, Subcommand};
 use quipu_admin::error::Partial;
 use quipu_admin::group_view::GroupView;
 use quipu_admin::groups::{self, GroupEvent};
-use quipu_admin::text::named;
+use quipu_admin::moment;
+use quipu_base::text::named;
 use quipu_client::TopicPartition;
 use quipu_protocol::wire::messages::list_groups::ListedGroup;
 use serde_json::{Value, json};
 
 use crate::error::CommandError;
 use crate::group_config::GroupConfigArgs;
+use crate::group_output;
 use crate::names::GroupName;
 use crate::remote::{Format, Remote, put};
 use crate::reset::ResetArgs;
 use crate::table::{printable, table};
 use crate::visibility::note_hidden;
-use crate::{group_output, moment};
 
 /// The subcommands of `quipu group`.
 #[derive(Debug, Subcommand)]

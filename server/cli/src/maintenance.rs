@@ -4,14 +4,15 @@
 use std::time::Instant;
 
 use clap::Args;
-use quipu_admin::balancer;
 use quipu_admin::configs::Mode;
 use quipu_admin::connection::Connection;
 use quipu_admin::elections::{self, ElectionType};
-use quipu_admin::maintenance::{self, Hindrance};
-use quipu_admin::text::counted;
+use quipu_admin::{balancer, maintenance};
 use quipu_base::balancer::command::BalancerCommand;
 use quipu_base::balancer::reasons::Exclusion;
+use quipu_base::text::counted;
+use quipu_client::maintenance::Hindrance;
+use quipu_client::maintenance::replicas_behind;
 use quipu_protocol::ids::BrokerId;
 use serde_json::json;
 
@@ -79,7 +80,7 @@ async fn end(cluster: &Connection, broker: i32) -> Result<(), CommandError> {
     expect_exclusion(cluster, broker, Exclusion::Maintenance).await?;
     let begun = Instant::now();
 
-    while let behind @ 1.. = maintenance::replicas_behind(&cluster.metadata(None).await?, broker) {
+    while let behind @ 1.. = replicas_behind(&cluster.metadata(None).await?, broker) {
         if begun.elapsed() > cluster.timeout {
             return Err(CommandError::StillBehind { broker, replicas: counted(behind, "replica") });
         }

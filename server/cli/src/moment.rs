@@ -1,11 +1,10 @@
 //! Times in flags, where an offset may stand too.
 
+use quipu_admin::moment::text;
 use quipu_protocol::time::Timestamp;
 
 use crate::error::ArgumentError;
 use crate::warning::warn;
-
-pub(crate) use quipu_admin::moment::{now, text};
 
 /// A later time than this, in 1973, is hardly a year or a date that was taken for milliseconds.
 const PLAUSIBLE_MS: i64 = 100_000_000_000;

@@ -2,9 +2,8 @@
 //! bare value.
 
 use quipu_admin::envelope::envelope;
+use quipu_admin::moment;
 use quipu_client::{Fetched, TopicPartition};
-
-use crate::moment;
 
 /// The output format of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,8 +13,8 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
-use quipu_admin::text::counted;
 use quipu_admin::topics;
+use quipu_base::text::counted;
 use quipu_client::{Acks, ClientSettings, NewRecord, Partitioner, ProducerSettings};
 use quipu_protocol::record::{Codec, RecordHeader};
 

@@ -3,7 +3,7 @@
 use std::io::{IsTerminal, stderr};
 use std::time::{Duration, Instant};
 
-use quipu_admin::text::counted;
+use quipu_base::text::counted;
 
 /// The time before the line is first shown, and between its updates.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 use quipu_admin::filter::{Candidate, Filter, UnseenFields};
-use quipu_admin::text::named;
+use quipu_base::text::named;
 use quipu_client::{Command, Event, Fetched, Outcome, Start, TopicPartition};
 use quipu_protocol::ids::Offset;
 use quipu_protocol::time::Timestamp;

@@ -17,9 +17,9 @@ use quipu_admin::reassignments::log_dirs::{BrokerDirs, DirMove};
 use quipu_admin::reassignments::placement::Move;
 use quipu_admin::reassignments::progress::{Partition, Reassignment, measure};
 use quipu_admin::reassignments::{self, Goal, PartitionFilter, assignments};
-use quipu_admin::text::named;
 use quipu_base::balancer::command::BalancerCommand;
 use quipu_base::config::balancer::BalancerMode;
+use quipu_base::text::named;
 use serde_json::{Value, json};
 
 use crate::error::CommandError;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
+use quipu_admin::moment::now;
 use quipu_admin::offset_reset::{Clamped, OffsetChange, OffsetReset, Position, ResetTarget};
 use quipu_protocol::time::Timestamp;
 use serde_json::{Value, json};
@@ -137,8 +138,8 @@ pub(crate) async fn preview(
         if let ResetTarget::Time(ms) = position.to {
             moment::warn_if_implausible(Timestamp(ms));
 
-            if Timestamp(ms) > moment::now() {
-                let time = moment::text(Timestamp(ms));
+            if Timestamp(ms) > now() {
+                let time = quipu_admin::moment::text(Timestamp(ms));
                 warn(format_args!("{time} lies in the future: all records before it are skipped"));
             }
         }

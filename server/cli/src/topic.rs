@@ -5,8 +5,8 @@ use quipu_admin::configs::{ResourceKind, describe_one};
 use quipu_admin::connection::Connection;
 use quipu_admin::error::Partial;
 use quipu_admin::log_sizes::partition_sizes;
-use quipu_admin::text::counted;
 use quipu_admin::topics::{self, NewTopic, TopicDescription};
+use quipu_base::text::counted;
 use quipu_protocol::wire::messages::metadata::MetadataResponseTopic;
 use serde_json::{Value, json};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quipu_admin::text::{counted, list, size};
 use quipu_admin::topics::{PartitionOffsets, TopicDescription};
+use quipu_base::text::{counted, list, size};
 use quipu_protocol::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use serde_json::{Value, json};
 

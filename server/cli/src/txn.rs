@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 use quipu_admin::error::Partial;
+use quipu_admin::moment;
 use quipu_admin::transactions::{self, TransactionFilter, partitions};
 use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::messages::describe_transactions::TransactionState;
@@ -10,7 +11,6 @@ use serde_json::{Value, json};
 
 use crate::arguments::seconds;
 use crate::error::{ArgumentError, CommandError};
-use crate::moment;
 use crate::names::TransactionName;
 use crate::remote::{Format, Remote, put};
 use crate::table::{printable, table};

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use quipu_admin::brokers::{self, Unregistered};
-use quipu_admin::text::counted;
+use quipu_base::text::counted;
 use serde_json::json;
 
 use crate::error::CommandError;

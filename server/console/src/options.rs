@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use quipu_client::Address;
-pub use quipu_http::url::{HttpUrl, UrlError};
-pub use quipu_registry_client::options::SchemaRegistry;
+use quipu_http::url::HttpUrl;
+use quipu_registry_client::options::SchemaRegistry;
 use quipu_transport::security::{Acceptor, Security};
 
 use crate::processes::Processes;

@@ -4,8 +4,8 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 
 use bytes::Bytes;
-use quipu_core::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
-use quipu_core::time::Timestamp;
+use quipu_protocol::time::Timestamp;
+use quipu_storage::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 
 /// Whether this process may still write into its data directory.
 #[derive(Clone, Debug, Default)]

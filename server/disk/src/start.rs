@@ -3,13 +3,13 @@
 //! Generic functions are compiled in the package that calls them. These are not generic, so the
 //! storage and its lanes are compiled here, and only once.
 
-use quipu_core::config::BrokerConfig;
-use quipu_core::restore::target::{NewDirectory, Target};
-use quipu_core::storage::log_dirs::{ListedDir, LogDirs};
-use quipu_core::storage::ops::Recovered;
-use quipu_core::storage::{FreshIdentity, StorageError, Store, StoreOptions};
-use quipu_core::time::Timestamp;
+use quipu_base::config::BrokerConfig;
 use quipu_net::NodeStorage;
+use quipu_protocol::time::Timestamp;
+use quipu_remote::restore::target::{NewDirectory, Target};
+use quipu_storage::log_dirs::{ListedDir, LogDirs};
+use quipu_storage::ops::Recovered;
+use quipu_storage::{FreshIdentity, StorageError, Store, StoreOptions};
 
 use crate::guarded_disk::GuardedDisk;
 use crate::real_disk::RealDisk;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-pub use quipu_http::url::{HttpUrl, UrlError};
+use quipu_http::url::HttpUrl;
 use quipu_transport::security::Connector;
 
 /// A registry with the HTTP interface of Confluent's Schema Registry.

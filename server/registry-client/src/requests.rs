@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quipu_registry::languages::{Resolved, SchemaType};
 use quipu_schemas::codec::Codec;
+use quipu_schemas::differences;
 use quipu_schemas::framing::SchemaId;
-use quipu_schemas::{Resolved, SchemaType, differences};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};

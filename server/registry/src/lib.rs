@@ -13,7 +13,6 @@ use std::net::TcpListener;
 use std::rc::Rc;
 
 use quipu_http::server::WebServer;
-pub use quipu_registry::interface::{CLIENT_ID, Level, RegistrySettings};
 
 use crate::driver::Driver;
 use crate::exchange::RegistryService;

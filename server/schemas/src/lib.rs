@@ -12,8 +12,7 @@ mod protobuf;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use quipu_registry::languages::Languages;
-pub use quipu_registry::languages::{Resolved, SchemaType};
+use quipu_registry::languages::{Languages, Resolved, SchemaType};
 
 /// The stack that the deepest schema needs, with room to spare.
 pub const STACK_BYTES: usize = 64 << 20;

@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use quipu_base::config::BrokerConfig;
 use quipu_cli::check_status::Status;
-use quipu_core::config::BrokerConfig;
 use rustix::fs::{Access, access};
 use rustix::process::{getgid, getuid};
 

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use quipu_base::config::Settings;
 use quipu_cli::check_status::Status;
 use quipu_cli::local_broker::{LocalBroker, LocalError};
-use quipu_core::config::Settings;
 
 use super::doctor_local;
 use crate::{initial_users, plan};

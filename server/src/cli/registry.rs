@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use quipu_cli::remote::put;
+use quipu_cli::schema::location::DEFAULT_ADDRESS;
 use quipu_cli::settings::is_of_a_service;
 use quipu_security::dynamic_stores::DynamicStores;
 use quipu_security::settings::SecuritySettings;
@@ -14,9 +15,7 @@ use quipu_security::{REGISTRY_LISTENER, of_http};
 use super::web_service::{Brokers, TlsFlags, run_until_signal};
 use crate::registry::error::RegistryError;
 use crate::registry::image_variables::{self, OwnProcess};
-use crate::registry::names::{
-    ALLOW_ANONYMOUS, COMPATIBILITY, DEFAULT_ADDRESS, FOREIGN_GROUP, LISTEN, TOPIC,
-};
+use crate::registry::names::{ALLOW_ANONYMOUS, COMPATIBILITY, FOREIGN_GROUP, LISTEN, TOPIC};
 use crate::registry::plan::RegistryPlan;
 
 // No doc comment: clap would show it as the description of the command.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use quipu_cli::schema::error::SchemaError;
 use quipu_cli::signals::SignalError;
-use quipu_console::options::UrlError;
+use quipu_http::url::UrlError;
 use quipu_security::error::SecurityError;
 
 use super::names::{ALLOW_ANONYMOUS, CLIENT_CONFIG, LISTEN, LISTENER};

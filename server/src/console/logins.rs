@@ -1,11 +1,11 @@
 //! As whom the console connects: as one user for all visitors, or with each visitor's login.
 
 use quipu_console::options::{Access, Logins};
-use quipu_net::security::Security;
 use quipu_security::console_logins::{VisitorLogins, visitor_logins};
 use quipu_security::error::SecurityError;
 use quipu_security::of_client;
 use quipu_security::settings::SecuritySettings;
+use quipu_transport::security::Security;
 
 struct PersonalLogins(VisitorLogins);
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use quipu_cli::client_file::{ClientFile, Properties};
 use quipu_client::Address;
-use quipu_net::security::Security;
 use quipu_security::console_logins::{properties_for_listener, requires_certificate};
 use quipu_security::settings::{Protocol, SecuritySettings};
+use quipu_transport::security::Security;
 
 use super::error::ConsoleError;
 use super::names::{CLIENT_CONFIG, LISTENER};

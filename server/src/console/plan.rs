@@ -1,18 +1,19 @@
 //! The checked settings of a console, its port, and its start.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::net::{SocketAddr, TcpListener};
+use std::{fmt, io};
 
+use quipu_base::config::value_validation::words;
 use quipu_cli::client_file::Properties;
 use quipu_cli::schema::location;
 use quipu_client::Address;
-use quipu_console::options::{Access, ConsoleOptions, HttpUrl, SchemaRegistry};
+use quipu_console::options::{Access, ConsoleOptions};
 use quipu_console::processes::Processes;
-use quipu_core::config::value_validation::words;
-use quipu_net::security::Security;
+use quipu_http::url::HttpUrl;
+use quipu_registry_client::options::SchemaRegistry;
 use quipu_security::settings::SecuritySettings;
+use quipu_transport::security::Security;
 
 use super::error::ConsoleError;
 use super::logins::access;

@@ -59,7 +59,7 @@ pub(crate) enum DataDirError {
     )]
     InPrivateTmp { path: String },
     #[error("{}", .0.message)]
-    Sync(quipu_core::disk::DiskError),
+    Sync(quipu_storage::disk::DiskError),
     #[error(
         "cannot write to {path}: {cause}. Mount a writable volume there, and `chown -R \
          {user}:{group}` it"

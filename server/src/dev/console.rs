@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::config::value_validation::words;
 use quipu_cli::settings::{from_environment, from_sets, merge};
-use quipu_core::config::value_validation::words;
-use quipu_net::security::Security;
 use quipu_security::dynamic_stores::DynamicStores;
 use quipu_security::error::SecurityError;
 use quipu_security::settings::{Protocol, SecuritySettings};
 use quipu_security::{CONSOLE_LISTENER, of_http};
+use quipu_transport::security::Security;
 
 use super::error::DevError;
 use super::flags::DevArgs;

@@ -7,8 +7,8 @@ use futures::future::join_all;
 use quipu_admin::cluster_view::quorum_at;
 use quipu_admin::connection::Connection;
 use quipu_client::{Address, ClientSettings};
-use quipu_core::wire::messages::metadata::MetadataResponse;
-use quipu_net::security::Security;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+use quipu_transport::security::Security;
 use tokio::time::{Instant, sleep};
 
 /// The client id of `quipu dev`. No fault strikes its requests.

@@ -1,5 +1,6 @@
 //! The schema registry of `quipu dev`. It runs in the parent process, so it stays when brokers are killed.
 
+use quipu_cli::schema::location::DEFAULT_ADDRESS;
 use quipu_security::REGISTRY_LISTENER;
 
 use super::console::{OFF, listener, own_tls, settings};
@@ -9,7 +10,7 @@ use super::layout::Layout;
 use super::terminal::{Stream, say};
 use crate::console::plan::value_of;
 use crate::registry::error::RegistryError;
-use crate::registry::names::{DEFAULT_ADDRESS, LISTEN, PREFIX, TLS};
+use crate::registry::names::{LISTEN, PREFIX, TLS};
 use crate::registry::plan::{BoundRegistry, RegistryPlan};
 
 /// The address beside an ephemeral cluster, of which many may run at once.

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use bytes::Bytes;
-use quipu_core::record::batch::{Batch, HEADER_BYTES};
+use quipu_protocol::record::batch::{Batch, HEADER_BYTES};
 
 /// The number of bytes that are searched for a header at once.
 const WINDOW_BYTES: u64 = 1 << 20;

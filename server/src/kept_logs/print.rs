@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use quipu_admin::envelope::envelope;
 use quipu_cli::table::printable_lines;
 use quipu_client::{Fetched, TopicPartition};
-use quipu_core::ids::ProducerId;
-use quipu_core::record::batch::Batch;
-use quipu_core::record::control::{Marker, Outcome};
-use quipu_core::record::iter::Records;
-use quipu_core::storage::{kept, names};
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::batch::Batch;
+use quipu_protocol::record::control::{Marker, Outcome};
+use quipu_protocol::record::iter::Records;
+use quipu_storage::{kept, names};
 
 use super::batches::{self, MAX_BATCH_BYTES};
 

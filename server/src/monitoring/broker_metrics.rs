@@ -4,9 +4,9 @@
 use std::time::{Duration, Instant};
 
 use quipu_core::broker::metrics::{PartitionMetrics, Summary};
-use quipu_core::wire::ApiKey;
-use quipu_net::histogram::Durations;
 use quipu_net::monitor::Monitor;
+use quipu_protocol::wire::ApiKey;
+use quipu_transport::histogram::Durations;
 use rustix::time::{ClockId, clock_gettime};
 
 use super::exposition::{Page, label};

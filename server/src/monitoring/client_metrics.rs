@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quipu_core::broker::metrics::ClientPush;
-use quipu_core::wire::otlp::Series;
+use quipu_protocol::wire::otlp::Series;
 
 use super::exposition::{Page, label};
 

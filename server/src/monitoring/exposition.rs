@@ -3,7 +3,7 @@
 use std::fmt::{Display, Write};
 
 use bytes::Bytes;
-use quipu_net::histogram::{BOUNDS_US, Durations};
+use quipu_transport::histogram::{BOUNDS_US, Durations};
 
 /// A series counts once more for each so many bytes of its labels. A group id may have 32 KiB.
 const LABEL_BYTES: usize = 256;

@@ -2,8 +2,8 @@
 //! kafka_exporter.
 
 use quipu_admin::lag::records_behind;
-use quipu_core::group::GroupOffsets;
-use quipu_core::ids::Offset;
+use quipu_coordinators::group::GroupOffsets;
+use quipu_protocol::ids::Offset;
 
 use super::exposition::{Page, label};
 use super::offset_ranges::Ranges;

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
-use quipu_core::health::problem::Problem;
+use quipu_base::health::problem::Problem;
 use quipu_net::Phase;
 use quipu_net::monitor::Monitor;
 use quipu_security::certificate_status::CertificateStatus;

@@ -8,8 +8,8 @@ use quipu_admin::connection::Connection;
 use quipu_admin::offsets::{END, OffsetQuery, START, list_offsets};
 use quipu_client::{Address, ClientSettings, TopicPartition};
 use quipu_core::broker::metrics::PartitionMetrics;
-use quipu_core::ids::BrokerId;
-use quipu_net::security::Security;
+use quipu_protocol::ids::BrokerId;
+use quipu_transport::security::Security;
 use tokio::task::JoinSet;
 
 /// The longest wait for the leaders of partitions that are not on this broker.

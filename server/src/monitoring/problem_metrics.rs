@@ -1,9 +1,9 @@
 //! The findings of `quipu cluster health` as a metric, as far as this node can make them.
 
+use quipu_base::health::code::{Code, Severity};
+use quipu_base::health::verdict::Health;
 use quipu_core::broker::metrics::PartitionMetrics;
 use quipu_core::broker::observations;
-use quipu_core::health::code::{Code, Severity};
-use quipu_core::health::verdict::Health;
 use quipu_net::monitor::Monitor;
 
 use crate::monitoring::exposition::{Page, label};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use quipu_coordinators::share::coordinator::ShareProgress;
 use quipu_core::broker::metrics::{PartitionMetrics, Summary};
-use quipu_core::ids::TopicId;
-use quipu_core::share::coordinator::ShareProgress;
+use quipu_protocol::ids::TopicId;
 
 use super::exposition::{Page, label};
 use super::offset_ranges::Ranges;

@@ -1,9 +1,9 @@
 //! The metrics of topics and partitions, with the names of the JMX exporter and of kafka_exporter.
 
 use quipu_core::broker::metrics::{PartitionMetrics, Summary};
-use quipu_core::ids::TopicId;
 use quipu_net::monitor::Monitor;
 use quipu_net::request_metrics::Fetched;
+use quipu_protocol::ids::TopicId;
 
 use super::exposition::{Page, label};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::config::{BrokerConfig, Settings};
 use quipu_cli::settings::Given;
-use quipu_core::config::{BrokerConfig, Settings};
 use quipu_security::CONSOLE_LISTENER;
 use quipu_security::settings::SecuritySettings;
 

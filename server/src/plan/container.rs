@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use quipu_core::config::Settings;
+use quipu_base::config::Settings;
 
 use super::error::{PlanError, set};
 

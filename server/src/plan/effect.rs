@@ -1,12 +1,12 @@
 //! Finds settings that this version does not support. The broker refuses to start if one of them
 //! asks for a protection, and lists the others.
 
+use quipu_base::config::Settings;
+use quipu_base::config::broker_table::broker_def;
+use quipu_base::config::definition::{ConfigDef, ConfigEffect};
+use quipu_base::config::listener_security::is_of_security;
+use quipu_base::config::security::AUTHORIZERS;
 use quipu_cli::settings::{Given, is_declaration, is_meaningless};
-use quipu_core::config::Settings;
-use quipu_core::config::broker_table::broker_def;
-use quipu_core::config::definition::{ConfigDef, ConfigEffect};
-use quipu_core::config::listener_security::is_of_security;
-use quipu_core::config::security::AUTHORIZERS;
 
 use super::error::PlanError;
 use super::kraft::{SERVERS, VOTERS};

@@ -2,10 +2,10 @@
 
 use std::io;
 
+use quipu_base::config::Settings;
 use quipu_cli::settings::Origin;
 use quipu_cli::settings::error::SettingsError;
-use quipu_core::config::Settings;
-use quipu_core::ids::BrokerId;
+use quipu_protocol::ids::BrokerId;
 use quipu_security::error::SecurityError;
 
 use crate::console::error::ConsoleError;

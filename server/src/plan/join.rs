@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use quipu_core::config::broker::BrokerConfig;
-use quipu_core::config::value_validation::words;
+use quipu_base::config::broker::BrokerConfig;
+use quipu_base::config::value_validation::words;
 
 use crate::endpoint::is_bare;
 use crate::plan::error::PlanError;

@@ -1,8 +1,8 @@
 //! Translates Kafka's settings for the controller quorum into `quipu.voters` and the address for
 //! other nodes.
 
-use quipu_core::config::value_validation::words;
-use quipu_core::config::{BrokerConfig, Settings};
+use quipu_base::config::value_validation::words;
+use quipu_base::config::{BrokerConfig, Settings};
 
 use super::error::{PlanError, set};
 use super::listeners::{self, Listener};

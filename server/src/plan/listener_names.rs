@@ -2,9 +2,9 @@
 //!
 //! The name of a listener selects its protocol, and an address without a name would be PLAINTEXT.
 
+use quipu_base::config::Settings;
+use quipu_base::config::value_validation::words;
 use quipu_cli::settings::Given;
-use quipu_core::config::Settings;
-use quipu_core::config::value_validation::words;
 
 use super::error::{PlanError, set};
 use super::listeners;

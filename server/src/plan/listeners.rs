@@ -1,7 +1,7 @@
 //! The listeners of a node, each with its advertised address.
 
-use quipu_core::config::Settings;
-use quipu_core::config::value_validation::words;
+use quipu_base::config::Settings;
+use quipu_base::config::value_validation::words;
 
 use super::error::{PlanError, set};
 use crate::addresses::host_name;

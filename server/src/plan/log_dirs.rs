@@ -2,8 +2,8 @@
 
 use std::path::{self, Path, PathBuf};
 
+use quipu_base::config::Settings;
 use quipu_cli::settings::Given;
-use quipu_core::config::Settings;
 
 use super::error::PlanError;
 

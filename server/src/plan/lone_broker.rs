@@ -1,7 +1,7 @@
 //! Whether Kafka's settings describe one of several brokers, which must not start as a cluster of its
 //! own. A data directory that has done so before goes on as it is.
 
-use quipu_core::config::{BrokerConfig, Settings};
+use quipu_base::config::{BrokerConfig, Settings};
 
 use super::error::PlanError;
 use super::log_dirs::data_dir;

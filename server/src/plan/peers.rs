@@ -1,7 +1,7 @@
 //! The address that other brokers of the cluster connect to, and the checks of all settings about
 //! them.
 
-use quipu_core::config::{BrokerConfig, Settings};
+use quipu_base::config::{BrokerConfig, Settings};
 
 use super::error::PlanError;
 use super::listeners::Listener;

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quipu_base::config::value_validation::words;
+use quipu_base::config::{BrokerConfig, Settings};
 use quipu_cli::settings::{Given, Origin, is_secret};
-use quipu_core::config::value_validation::words;
-use quipu_core::config::{BrokerConfig, Settings};
-use quipu_net::security::Security;
 use quipu_security::dynamic_stores::DynamicStores;
 use quipu_security::error::SecurityError;
 use quipu_security::java_options::JavaOptions;
 use quipu_security::settings::{Protocol, SecuritySettings};
 use quipu_security::used_settings::{Purpose, SecuredPort};
 use quipu_security::{HTTP_LISTENER, admits_anyone, of_http, of_listener, of_peers};
+use quipu_transport::security::Security;
 
 use super::error::PlanError;
 use super::kraft::is_loopback;

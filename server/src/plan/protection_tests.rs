@@ -1,9 +1,9 @@
 //! Settings that ask for a protection take effect or are refused, wherever they come from.
 
-use quipu_core::config::alter::{AlterOp, alter_broker};
-use quipu_core::config::broker_table::broker_configs;
-use quipu_core::config::listener_security::split_store_config;
-use quipu_core::config::{BrokerConfig, TopicOverrides};
+use quipu_base::config::alter::{AlterOp, alter_broker};
+use quipu_base::config::broker_table::broker_configs;
+use quipu_base::config::listener_security::split_store_config;
+use quipu_base::config::{BrokerConfig, TopicOverrides};
 
 use super::{Draft, Plan};
 use crate::cli::ServeArgs;

@@ -1,7 +1,7 @@
 //! Tests of settings as users write them, and of the plans that follow.
 
-use quipu_core::config::Settings;
-use quipu_core::config::broker_table::broker_configs;
+use quipu_base::config::Settings;
+use quipu_base::config::broker_table::broker_configs;
 
 use super::{Draft, Plan};
 use crate::addresses::host_name;

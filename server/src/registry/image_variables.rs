@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::config::value_validation::words;
 use quipu_cli::client_file::Properties;
 use quipu_cli::settings::is_of_a_service;
 use quipu_client::Address;
-use quipu_core::config::value_validation::words;
 
 use super::error::RegistryError;
 use super::names::{ALLOW_ANONYMOUS, COMPATIBILITY, FOREIGN_GROUP, LISTEN, TOPIC};

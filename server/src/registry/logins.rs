@@ -1,8 +1,8 @@
 //! The logins of the schema registry's clients, as SASL logins at the cluster.
 
-use quipu_net::security::Security;
 use quipu_registry_server::ClusterLogins;
 use quipu_security::console_logins::VisitorLogins;
+use quipu_transport::security::Security;
 
 /// The mechanism whose secret is a token.
 const BEARER: &str = "OAUTHBEARER";

@@ -1,7 +1,5 @@
 //! The names of the schema registry's configs.
 
-pub(crate) use quipu_cli::schema::location::DEFAULT_ADDRESS;
-
 /// What all of them begin with.
 pub(crate) const PREFIX: &str = "quipu.schema.registry.";
 

@@ -1,19 +1,19 @@
 //! The checked settings of a schema registry, its port, and its start.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::net::TcpListener;
+use std::{fmt, io};
 
+use quipu_base::topic_names;
 use quipu_cli::client_file::{ClientFile, Properties};
 use quipu_cli::entropy::entropy;
 use quipu_client::Address;
-use quipu_core::cluster::topic_names;
-use quipu_net::security::Security;
-use quipu_registry_server::{Level, RegistryOptions, RegistrySettings};
+use quipu_registry::interface::{Level, RegistrySettings};
+use quipu_registry_server::RegistryOptions;
 use quipu_security::console_logins::cluster_logins;
 use quipu_security::of_client;
 use quipu_security::settings::SecuritySettings;
+use quipu_transport::security::Security;
 
 use super::error::RegistryError;
 use super::logins::SaslLogins;

@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use quipu_core::storage::remote::store::{RemoteError, RemoteResult};
+use quipu_storage::remote::store::{RemoteError, RemoteResult};
 
 /// The age at which the file of an unfinished write is removed.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);

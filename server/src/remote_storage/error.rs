@@ -5,8 +5,8 @@ use std::io;
 use std::path::PathBuf;
 
 use object_store::client::HttpError;
-use quipu_core::storage::remote::store::RemoteError;
 use quipu_security::error::SecurityError;
+use quipu_storage::remote::store::RemoteError;
 
 /// The most characters of a server's answer in a message.
 const MOST_CHARACTERS: usize = 300;

@@ -17,8 +17,8 @@ use object_store::client::{
     HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse,
     HttpResponseBody, HttpService,
 };
-use quipu_net::security::Socket;
 use quipu_security::web_client::WebTls;
+use quipu_transport::security::Socket;
 use tokio::net::TcpStream;
 
 /// The most connections that are kept open.
@@ -101,7 +101,7 @@ impl HttpClient {
 
         let name = host.clone();
         let look_up =
-            tokio::task::spawn_blocking(move || quipu_net::names::addresses_of(&name, port));
+            tokio::task::spawn_blocking(move || quipu_transport::names::addresses_of(&name, port));
         let stream = TcpStream::connect(&look_up.await??[..]).await?;
         stream.set_nodelay(true)?;
 

@@ -20,11 +20,11 @@ use futures::{StreamExt, TryStreamExt, stream};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore as _, ObjectStoreExt, PutMode, PutPayload};
-use quipu_core::config::Settings;
-use quipu_core::config::remote::{AccessKeys, REMOTE_URL};
-use quipu_core::storage::remote::store::{ObjectRange, ObjectStore, RemoteError, RemoteResult};
+use quipu_base::config::Settings;
+use quipu_base::config::remote::{AccessKeys, REMOTE_URL};
 use quipu_disk::platform;
 use quipu_net::RemoteStorage;
+use quipu_storage::remote::store::{ObjectRange, ObjectStore, RemoteError, RemoteResult};
 use tokio::runtime::Runtime;
 
 use self::directory::Listing;

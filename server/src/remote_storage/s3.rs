@@ -10,8 +10,8 @@ use object_store::aws::{
     AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential, Checksum,
 };
 use object_store::{RetryConfig, StaticCredentialProvider};
-use quipu_core::config::Settings;
-use quipu_core::config::remote::AccessKeys;
+use quipu_base::config::Settings;
+use quipu_base::config::remote::AccessKeys;
 use quipu_security::web_client::WebTls;
 
 use super::error::StoreError;

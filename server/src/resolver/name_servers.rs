@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quipu_cli::entropy::entropy;
-use quipu_net::names;
+use quipu_transport::names;
 use resolv_conf::Config;
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};

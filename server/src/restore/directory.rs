@@ -6,16 +6,16 @@ use std::path::Path;
 
 use quipu_admin::moment;
 use quipu_cli::entropy::entropy;
-use quipu_core::ids::TopicId;
-use quipu_core::restore::error::RestoreError;
-use quipu_core::restore::journal::Journal;
-use quipu_core::restore::target::Target;
-use quipu_core::storage::ops::{RecoveredLog, StoreOp};
-use quipu_core::storage::{FreshIdentity, StoreOptions};
 use quipu_disk::descriptors;
 use quipu_disk::guarded_disk::{Guard, GuardedDisk};
 use quipu_disk::real_disk::RealDisk;
 use quipu_disk::start::open_restore_target;
+use quipu_protocol::ids::TopicId;
+use quipu_remote::restore::error::RestoreError;
+use quipu_remote::restore::journal::Journal;
+use quipu_remote::restore::target::Target;
+use quipu_storage::ops::{RecoveredLog, StoreOp};
+use quipu_storage::{FreshIdentity, StoreOptions};
 
 use super::Failure;
 use crate::data_dir::error::DataDirError;

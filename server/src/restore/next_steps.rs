@@ -1,8 +1,8 @@
 //! The commands with which the restored cluster is started.
 
-use quipu_admin::text::counted;
-use quipu_core::config::remote::{ACCESS_KEYS, REMOTE_URL, UPLOAD_INTERVAL};
-use quipu_core::restore::report::RestoreReport;
+use quipu_base::config::remote::{ACCESS_KEYS, REMOTE_URL, UPLOAD_INTERVAL};
+use quipu_base::text::counted;
+use quipu_remote::restore::report::RestoreReport;
 
 use super::RestoreArgs;
 use super::output::say;

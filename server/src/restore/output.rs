@@ -7,13 +7,13 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use quipu_admin::moment;
-use quipu_admin::text::{counted, duration, size};
+use quipu_base::text::{counted, duration, size};
 use quipu_cli::progress_line::ERASE;
 use quipu_cli::remote::put;
 use quipu_cli::table::printable;
-use quipu_core::restore::report::{RestoreReport, RestoredPartition};
-use quipu_core::storage::remote::store::RemoteError;
-use quipu_core::time::Timestamp;
+use quipu_protocol::time::Timestamp;
+use quipu_remote::restore::report::{RestoreReport, RestoredPartition};
+use quipu_storage::remote::store::RemoteError;
 
 /// The time between two updates on a terminal, and between two lines elsewhere.
 const ON_TERMINAL: Duration = Duration::from_millis(500);

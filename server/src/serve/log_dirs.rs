@@ -3,18 +3,18 @@
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use quipu_base::config::Durability;
 use quipu_cli::entropy::entropy;
-use quipu_core::config::Durability;
-use quipu_core::ids::TopicId;
-use quipu_core::storage::log_dirs::{ListedDir, LogDirs};
-use quipu_core::storage::ops::Recovered;
-use quipu_core::storage::placement::LogDirState;
-use quipu_core::storage::{FreshIdentity, StoreOptions};
-use quipu_core::time::Timestamp;
 use quipu_disk::descriptors::Descriptors;
 use quipu_disk::guarded_disk::{GuardedDisk, OnLoss};
 use quipu_disk::real_disk::RealDisk;
 use quipu_disk::start::{ServerDisk, open_log_dirs};
+use quipu_protocol::ids::TopicId;
+use quipu_protocol::time::Timestamp;
+use quipu_storage::log_dirs::{ListedDir, LogDirs};
+use quipu_storage::ops::Recovered;
+use quipu_storage::placement::LogDirState;
+use quipu_storage::{FreshIdentity, StoreOptions};
 use tracing::{info, warn};
 
 use super::error::ServeError;

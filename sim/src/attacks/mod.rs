@@ -11,11 +11,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quipu_core::cluster::topic_names::{GROUP_OFFSETS, SHARE_STATE};
-use quipu_core::wire::{ApiKey, decode_response};
+use quipu_base::topic_names::{GROUP_OFFSETS, SHARE_STATE};
+use quipu_protocol::wire::{ApiKey, decode_response};
+use shape::fields;
 
 use crate::scenarios::{Difference, Met, Solo};
-use shape::fields;
 pub use twins::{Rights, Twins};
 pub use twist::Twist;
 use twist::{Case, body, cases};

@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use quipu_core::wire::schema_lines;
+use quipu_protocol::wire::schema_lines;
 
 /// The schema of all messages. Printing it takes longer than starting dozens of brokers.
 static SCHEMA: LazyLock<Vec<String>> = LazyLock::new(schema_lines);

@@ -3,9 +3,9 @@
 //! nothing.
 
 use bytes::Bytes;
-use quipu_core::config::security::AUTHORIZERS;
-use quipu_core::security::acl::{Operation, PatternType, Permission, ResourceType};
-use quipu_core::wire::{ApiKey, Response, messages as m};
+use quipu_base::config::security::AUTHORIZERS;
+use quipu_base::security::acl::{Operation, PatternType, Permission, ResourceType};
+use quipu_protocol::wire::{ApiKey, Response, messages as m};
 
 use super::Form;
 use super::values::TOPIC;

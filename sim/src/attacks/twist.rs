@@ -275,10 +275,11 @@ impl<'a> Writer<'a> {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::wire::{ApiKey, decode_request};
+    use quipu_protocol::wire::{ApiKey, decode_request};
 
     use super::*;
-    use crate::attacks::{framed, shape::fields};
+    use crate::attacks::framed;
+    use crate::attacks::shape::fields;
 
     #[test]
     fn valid_messages_decode_in_every_version() {

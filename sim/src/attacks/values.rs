@@ -1,8 +1,8 @@
 //! Plausible values for fields, by the field's name. With them, a request is processed up to the
 //! changed field. Also record batches, valid and invalid.
 
-use quipu_core::record::BatchBuilder;
-use quipu_core::time::Timestamp;
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
 
 /// The name of the existing topic.
 pub(super) const TOPIC: &str = "t";

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
+use quipu_base::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
 
 use super::history::{deleted_keys_stay_deleted, schema_ids_stay, transactions};
 use crate::history::{Fate, History};

@@ -14,10 +14,10 @@ pub(crate) mod tiering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Effect, Input};
-use quipu_core::ids::LogId;
-use quipu_core::storage::ops::Recovered;
-use quipu_core::wire::Response;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire::Response;
+use quipu_step::interface::{Effect, Input};
+use quipu_storage::ops::Recovered;
 
 use crate::committed_metadata::CommittedMetadata;
 use crate::committed_partitions::CommittedPartitions;

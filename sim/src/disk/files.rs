@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quipu_core::time::Timestamp;
+use quipu_protocol::time::Timestamp;
 
 use super::Loss;
 use crate::rng::Rng;

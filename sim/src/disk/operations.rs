@@ -1,8 +1,8 @@
 //! The operations that a broker calls on a simulated disk.
 
 use bytes::Bytes;
-use quipu_core::disk::{Disk, DiskErrorKind, DiskResult};
-use quipu_core::time::Timestamp;
+use quipu_protocol::time::Timestamp;
+use quipu_storage::disk::{Disk, DiskErrorKind, DiskResult};
 
 use super::files::{DirNode, FileNode};
 use super::state::{Trouble, error};

@@ -195,7 +195,7 @@ impl DiskState {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quipu_core::disk::Disk;
+    use quipu_storage::disk::Disk;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::disk::{DiskError, DiskErrorKind, DiskResult};
-use quipu_core::time::Timestamp;
+use quipu_protocol::time::Timestamp;
+use quipu_storage::disk::{DiskError, DiskErrorKind, DiskResult};
 
 use super::files::{DirNode, FileNode, NodeId};
 use super::work::Work;

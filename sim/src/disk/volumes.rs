@@ -6,8 +6,8 @@
 
 use std::borrow::Cow;
 
-use quipu_core::disk::{DiskErrorKind, DiskResult};
-use quipu_core::ids::LogId;
+use quipu_protocol::ids::LogId;
+use quipu_storage::disk::{DiskErrorKind, DiskResult};
 
 use super::SimDisk;
 use super::files::DirNode;

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use quipu_client::NewRecord;
-use quipu_core::record::RecordHeader;
+use quipu_protocol::record::RecordHeader;
 
 use super::{COMPACTED, Sent};
 use crate::batch;
@@ -52,7 +52,7 @@ pub(super) fn record(number: u64, sent: &Sent) -> NewRecord {
         key: key.map(|key| Bytes::from(format!("key-{key}"))),
         value: (!deletes).then(|| value.into()),
         headers: (0..rng.below(3).max(u64::from(deletes))).map(header).collect(),
-        timestamp: Some(quipu_core::time::Timestamp(sent.timestamp)),
+        timestamp: Some(quipu_protocol::time::Timestamp(sent.timestamp)),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Plans with a heavy load: three brokers with costs, one topic with three replicas, and producers.
 
-use quipu_core::broker::bounds::Bounds;
-use quipu_core::storage::StoreOptions;
+use quipu_metadata::bounds::Bounds;
+use quipu_storage::StoreOptions;
 
 use crate::plan::costs::{Costs, Expectations};
 use crate::plan::fault::{Fault, FaultPlan};

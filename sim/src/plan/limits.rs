@@ -1,8 +1,8 @@
 //! The internal limits of a simulated broker: the bounds of its machine, and the sizes in its
 //! storage.
 
-use quipu_core::broker::bounds::Bounds;
-use quipu_core::storage::StoreOptions;
+use quipu_metadata::bounds::Bounds;
+use quipu_storage::StoreOptions;
 use serde::{Deserialize, Serialize};
 
 /// The limits of one broker that no config changes.

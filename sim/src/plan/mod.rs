@@ -15,9 +15,9 @@ pub mod load_bursts;
 pub mod mistake;
 pub mod trigger;
 
-use quipu_core::config::Settings;
-use quipu_core::config::balancer::BALANCER;
-use quipu_core::storage::StoreOptions;
+use quipu_base::config::Settings;
+use quipu_base::config::balancer::BALANCER;
+use quipu_storage::StoreOptions;
 use serde::{Deserialize, Serialize};
 
 use crate::workload::Workload;
@@ -55,7 +55,7 @@ use costs::{Costs, Expectations};
 use fault::FaultPlan;
 use limits::Limits;
 use load_bursts::Tide;
-use quipu_core::cluster::features::FeatureLevel;
+use quipu_metadata::cluster::features::FeatureLevel;
 
 /// The feature levels of the earlier releases.
 const RELEASED_LEVELS: [FeatureLevel; 3] =
@@ -409,10 +409,4 @@ impl Plan {
     pub fn damages(&self) -> bool {
         self.faults.iter().any(|f| f.what.damages())
     }
-}
-
-/// The former name of [`load_bursts`].
-#[deprecated(note = "renamed to `load_bursts`")]
-pub mod tide {
-    pub use super::load_bursts::*;
 }

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use quipu_core::cluster::image::MetadataImage;
+use quipu_metadata::cluster::image::MetadataImage;
 
 use super::worlds::{RACKS, Size};
 use crate::world::large_world::LargeWorld;

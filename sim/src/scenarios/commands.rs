@@ -1,18 +1,18 @@
 //! The commands of scenarios with one broker.
 
-use quipu_core::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use quipu_core::wire::messages::find_coordinator::FindCoordinatorRequest;
-use quipu_core::wire::messages::heartbeat::HeartbeatRequest;
-use quipu_core::wire::messages::init_producer_id::InitProducerIdRequest;
-use quipu_core::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
-use quipu_core::wire::messages::offset_commit::{
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::heartbeat::HeartbeatRequest;
+use quipu_protocol::wire::messages::init_producer_id::InitProducerIdRequest;
+use quipu_protocol::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use quipu_protocol::wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use quipu_core::wire::messages::offset_fetch::{
+use quipu_protocol::wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
-use quipu_core::wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
-use quipu_core::wire::{ApiKey, Request};
+use quipu_protocol::wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
+use quipu_protocol::wire::{ApiKey, Request};
 
 use crate::scenarios::arguments::Arguments;
 use crate::scenarios::newer_groups::{assignment, subscription};
@@ -45,7 +45,7 @@ impl Stage {
             "room" => self
                 .disk
                 .set_room(arguments.words[1].parse().ok().map(|more: u64| self.disk.used() + more)),
-            "stop" => self.step(quipu_core::broker::interface::Input::Stop),
+            "stop" => self.step(quipu_step::interface::Input::Stop),
             "create" => self.call(requests::create(&arguments)),
             "producer-id" => {
                 self.call(InitProducerIdRequest { transactional_id: None, ..Default::default() })
@@ -100,13 +100,13 @@ impl Stage {
             commit.member_id = self.member(&arguments.word("member"));
 
             // Later versions name topics by id.
-            let request = quipu_core::broker::interface::Request::Api(request);
+            let request = quipu_step::interface::Request::Api(request);
             return self.ask(request, ApiKey::TxnOffsetCommit, 5);
         }
 
         let key = request.key();
         let version = arguments.number("version", *key.advertised().end());
-        self.ask(quipu_core::broker::interface::Request::Api(request), key, version);
+        self.ask(quipu_step::interface::Request::Api(request), key, version);
     }
 
     fn end(&mut self, power: bool) {

@@ -3,19 +3,19 @@
 
 use bytes::Bytes;
 use quipu_client::share::offsets_of;
-use quipu_core::ids::TopicId;
-use quipu_core::wire::consumer_protocol::{encode_assignment, encode_subscription};
-use quipu_core::wire::messages::consumer_group_heartbeat::{
+use quipu_protocol::ids::TopicId;
+use quipu_protocol::wire::consumer_protocol::{encode_assignment, encode_subscription};
+use quipu_protocol::wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, TopicPartitions,
 };
-use quipu_core::wire::messages::consumer_protocol::{
+use quipu_protocol::wire::messages::consumer_protocol::{
     AssignmentTopicPartition, ConsumerProtocolAssignment, ConsumerProtocolSubscription,
 };
-use quipu_core::wire::messages::delete_groups::DeleteGroupsRequest;
-use quipu_core::wire::messages::share_fetch::{
+use quipu_protocol::wire::messages::delete_groups::DeleteGroupsRequest;
+use quipu_protocol::wire::messages::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest,
 };
-use quipu_core::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use quipu_protocol::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use crate::scenarios::arguments::Arguments;
 use crate::scenarios::stage::Stage;

@@ -1,14 +1,14 @@
 //! How transcripts print what one broker does.
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::Note;
-use quipu_core::ids::LogId;
-use quipu_core::record::{Batch, Records as BatchRecords};
-use quipu_core::storage::error::LogDirFailure;
-use quipu_core::storage::ops::{RecoveredLog, StoreOp, Stored};
-use quipu_core::wire::messages::fetch::PartitionData;
-use quipu_core::wire::messages::metadata::MetadataResponseTopic;
-use quipu_core::wire::{ErrorCode, Records, Response};
+use quipu_protocol::ids::LogId;
+use quipu_protocol::record::{Batch, Records as BatchRecords};
+use quipu_protocol::wire::messages::fetch::PartitionData;
+use quipu_protocol::wire::messages::metadata::MetadataResponseTopic;
+use quipu_protocol::wire::{ErrorCode, Records, Response};
+use quipu_step::interface::Note;
+use quipu_storage::error::LogDirFailure;
+use quipu_storage::ops::{RecoveredLog, StoreOp, Stored};
 
 use crate::workload::transaction_requests;
 

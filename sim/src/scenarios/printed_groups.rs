@@ -1,8 +1,8 @@
 //! The lines that transcripts print for the responses to consumer, share and streams groups.
 
-use quipu_core::wire::Response;
-use quipu_core::wire::consumer_protocol::decode_assignment;
-use quipu_core::wire::messages::streams_group_heartbeat::TaskIds;
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::consumer_protocol::decode_assignment;
+use quipu_protocol::wire::messages::streams_group_heartbeat::TaskIds;
 
 use crate::scenarios::printed::code;
 

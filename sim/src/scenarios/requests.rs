@@ -1,27 +1,26 @@
 //! The requests that clients of scenarios send.
 
-use quipu_core::broker::interface::{Produce, ProduceTopic, Request};
-use quipu_core::ids::ProducerId;
-use quipu_core::record::BatchBuilder;
-use quipu_core::security::acl::{Operation, PatternType, Permission, ResourceType};
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::alter_partition_reassignments::{
+use quipu_base::security::acl::{Operation, PatternType, Permission, ResourceType};
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire;
+use quipu_protocol::wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use quipu_core::wire::messages::create_acls::{AclCreation, CreateAclsRequest};
-use quipu_core::wire::messages::create_topics::{
+use quipu_protocol::wire::messages::create_acls::{AclCreation, CreateAclsRequest};
+use quipu_protocol::wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use quipu_core::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
-use quipu_core::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use quipu_core::wire::messages::incremental_alter_configs::{
+use quipu_protocol::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use quipu_core::wire::messages::list_offsets::{
+use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-
-use quipu_core::wire;
+use quipu_step::interface::{Produce, ProduceTopic, Request};
 
 use crate::scenarios::arguments::Arguments;
 use crate::workload::transaction_requests;

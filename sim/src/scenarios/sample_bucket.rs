@@ -1,6 +1,6 @@
 //! A small bucket with every kind of object, for the fuzzer.
 
-use quipu_core::config::remote::DELETE_DELAY;
+use quipu_base::config::remote::DELETE_DELAY;
 
 use crate::bucket::{BucketFaults, SimBucket};
 use crate::plan::brokers::Brokers;

@@ -4,18 +4,18 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use quipu_base::caller::{Caller, Client};
+use quipu_base::config::{BrokerConfig, Settings};
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Client, Effect, Input, Request};
-use quipu_core::config::{BrokerConfig, Settings};
 use quipu_core::exchange::records;
-use quipu_core::ids::{ConnId, LaneId, WriteSequence};
-use quipu_core::storage::compaction::cleaner::Cleaner;
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
-use quipu_core::time::{Instant, Now, Timestamp};
-use quipu_core::wire;
-use quipu_core::wire::version_flags::VersionFlags;
-use quipu_core::wire::{ApiKey, Response};
+use quipu_protocol::ids::{ConnId, LaneId, WriteSequence};
+use quipu_protocol::time::{Instant, Now, Timestamp};
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{self, ApiKey, Response};
+use quipu_step::interface::{Effect, Input, Request};
+use quipu_storage::compaction::cleaner::Cleaner;
+use quipu_storage::ops::StoreOp;
+use quipu_storage::{FreshIdentity, Store, StoreOptions};
 
 use crate::disk::SimDisk;
 use crate::scenarios::{SHORT_PRODUCER_IDS, printed, printed_groups};

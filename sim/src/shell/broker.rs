@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use quipu_core::broker::startup_checks::StartOptions;
-use quipu_core::config::{BrokerConfig, Durability};
-use quipu_core::exchange::sasl::Session;
-use quipu_core::storage::log_dirs::LogDirs;
-use quipu_core::storage::ops::Recovered;
-use quipu_core::storage::placement::LogDirState;
-use quipu_core::storage::{FreshIdentity, StoreOptions};
-use quipu_net::security::Security;
+use quipu_base::config::{BrokerConfig, Durability};
+use quipu_base::sasl::Session;
+use quipu_membership::StartOptions;
 use quipu_net::{Limits, ListenerOptions, Node, NodeOptions, RemoteStorage};
+use quipu_storage::log_dirs::LogDirs;
+use quipu_storage::ops::Recovered;
+use quipu_storage::placement::LogDirState;
+use quipu_storage::{FreshIdentity, StoreOptions};
+use quipu_transport::security::Security;
 use tokio::time::sleep;
 
 use super::bucket::NodeBucket;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quipu_core::storage::remote::store::{ObjectStore, RemoteResult};
 use quipu_net::RemoteStorage;
+use quipu_storage::remote::store::{ObjectStore, RemoteResult};
 use tokio::time::sleep;
 
 use super::stage::Stage;

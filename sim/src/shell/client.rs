@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quipu_net::client::Kafka;
-use quipu_net::security::{Connector, Security};
+use quipu_transport::client::Kafka;
+use quipu_transport::security::{Connector, Security};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, sleep_until};

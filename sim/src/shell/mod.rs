@@ -26,7 +26,7 @@ mod stage;
 use std::time::Duration;
 
 use madsim::runtime::Runtime;
-use quipu_net::chaos;
+use quipu_transport::chaos;
 
 pub use self::plan::plan_of;
 pub use self::reach::Reach;

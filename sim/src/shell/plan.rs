@@ -1,7 +1,7 @@
 //! Draws plans of the event simulator, and limits them to what this one supports. It cannot look into
 //! brokers to see what they may forget.
 
-use quipu_core::cluster::features::FeatureLevel;
+use quipu_metadata::cluster::features::FeatureLevel;
 
 use crate::plan::fault::{Blow, Fault, FaultPlan, VolumeFault};
 use crate::plan::{Deeds, Plan};

@@ -1,14 +1,13 @@
 //! The client's side of SASL on madsim: a relay on each connection, which logs in as the clients of
 //! the event simulator do, with their mistakes and their reauthentication.
 
-use std::fmt;
-use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::{fmt, io};
 
 use bytes::Bytes;
-use quipu_core::ids::ConnId;
-use quipu_core::wire::{self, ApiKey};
-use quipu_net::security::{Connector, Handshake, Socket};
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::wire::{self, ApiKey};
+use quipu_transport::security::{Connector, Handshake, Socket};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 

@@ -1,13 +1,14 @@
 //! The state that the tasks of a run share: the machines, the history, the trace, and whether the
 //! load continues.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use quipu_client::{Address, ClientSettings, Command, Event};
-use quipu_core::time::Timestamp;
+use quipu_protocol::time::Timestamp;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 

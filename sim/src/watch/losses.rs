@@ -1,8 +1,8 @@
 //! Tells the claims what damaged disks and unclean elections excuse.
 
+use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_client::TopicPartition;
-use quipu_core::cluster::topic_names::CLUSTER_METADATA;
-use quipu_core::ids::LogId;
+use quipu_protocol::ids::LogId;
 
 use super::Watch;
 use crate::claims::state::last_copies_stay::{self, Census};
@@ -121,12 +121,6 @@ impl Watch {
     /// Returns whether committed records of a partition may be lost.
     pub fn is_let_go(&self, log: LogId) -> bool {
         self.partitions.is_lost(log)
-    }
-
-    /// Returns the partitions that were lost with disks.
-    #[deprecated(note = "use `impaired`, which also has the partitions without an intact replica")]
-    pub fn lost_with_disks(&self) -> Vec<LogId> {
-        self.partitions.lost_with_disks().collect()
     }
 
     /// Returns the impaired partitions of a cluster. Each has its topic, and the first offset that

@@ -2,8 +2,8 @@
 //! removes the evidence.
 
 use quipu_client::TopicPartition;
-use quipu_core::broker::interface::Effect;
-use quipu_core::storage::ops::StoreOp;
+use quipu_step::interface::Effect;
+use quipu_storage::ops::StoreOp;
 
 use super::Watch;
 use crate::scene::Scene;

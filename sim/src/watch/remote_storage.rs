@@ -2,10 +2,10 @@
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::Effect;
-use quipu_core::cluster::image::Topic;
-use quipu_core::ids::{LogId, Offset};
-use quipu_core::storage::ops::StoreOp;
+use quipu_metadata::cluster::image::Topic;
+use quipu_protocol::ids::{LogId, Offset};
+use quipu_step::interface::Effect;
+use quipu_storage::ops::StoreOp;
 
 use super::Watch;
 use crate::claims::tiering::is_tiered;

@@ -1,12 +1,12 @@
 //! Recognizes the triggers of faults in the effects of a broker.
 
-use quipu_core::broker::interface::Effect;
-use quipu_core::cluster::records::MetadataRecord;
-use quipu_core::ids::LogId;
-use quipu_core::peer::message::{PeerMessage, ToController};
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::storage::remote::orders::RemoteWork;
-use quipu_core::wire::Response;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire::Response;
+use quipu_step::interface::Effect;
+use quipu_step::peer::message::{PeerMessage, ToController};
+use quipu_storage::ops::StoreOp;
+use quipu_storage::remote::orders::RemoteWork;
 
 use crate::committed_metadata::CommittedMetadata;
 use crate::plan::trigger::Trigger;

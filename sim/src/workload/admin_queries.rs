@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 
 use quipu_client::Target;
-use quipu_core::wire::messages as m;
-use quipu_core::wire::{Request, Response};
+use quipu_protocol::wire::{Request, Response, messages as m};
 
 use super::topic_plan::TopicPlan;
 use crate::claims::Verdict;

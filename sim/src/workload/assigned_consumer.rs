@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use quipu_client::{ClientSettings, ConsumerSettings};
-use quipu_client::{Command, Event, Fetched, Reset, Start, TopicPartition};
-use quipu_core::ids::Offset;
+use quipu_client::{
+    ClientSettings, Command, ConsumerSettings, Event, Fetched, Reset, Start, TopicPartition,
+};
+use quipu_protocol::ids::Offset;
 use serde::{Deserialize, Serialize};
 
 use super::{Env, Workload, be_patient};

@@ -1,17 +1,17 @@
 //! An operator who gives commands to the balancer and changes the voters, each at its time.
 
+use quipu_base::balancer::command::COMMAND;
 use quipu_client::{CallError, Event, Target};
-use quipu_core::cluster::balancer::command::COMMAND;
-use quipu_core::wire::messages::add_raft_voter::AddRaftVoterRequest;
-use quipu_core::wire::messages::alter_partition_reassignments::{
+use quipu_protocol::wire::messages::add_raft_voter::AddRaftVoterRequest;
+use quipu_protocol::wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use quipu_core::wire::messages::incremental_alter_configs::{
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use quipu_core::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
-use quipu_core::wire::resource_type::BROKER;
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
+use quipu_protocol::wire::resource_type::BROKER;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;

@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 
 use quipu_client::{Event, Target};
-use quipu_core::wire::messages::alter_partition_reassignments::{
+use quipu_protocol::wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use quipu_core::wire::messages::metadata::{MetadataRequest, MetadataResponse};
-use quipu_core::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
-use quipu_core::wire::messages::unregister_broker::UnregisterBrokerRequest;
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::messages::metadata::{MetadataRequest, MetadataResponse};
+use quipu_protocol::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
+use quipu_protocol::wire::messages::unregister_broker::UnregisterBrokerRequest;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;
@@ -85,7 +85,7 @@ impl BrokerReplacer {
 /// its place.
 fn moved(
     plan: &BrokerReplacerPlan,
-    topic: &quipu_core::wire::messages::metadata::MetadataResponseTopic,
+    topic: &quipu_protocol::wire::messages::metadata::MetadataResponseTopic,
 ) -> Option<ReassignableTopic> {
     let named =
         topic.partitions.iter().filter(|partition| partition.replica_nodes.contains(&plan.old));
@@ -168,7 +168,9 @@ impl Workload for BrokerReplacer {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
+    use quipu_protocol::wire::messages::metadata::{
+        MetadataResponsePartition, MetadataResponseTopic,
+    };
 
     use super::*;
 

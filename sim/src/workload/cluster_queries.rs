@@ -1,16 +1,16 @@
 //! The requests with which operators read the state of the balancer and of the metadata quorum.
 
-use quipu_core::cluster::balancer::status::{BalancerStatus, STATUS};
-use quipu_core::cluster::topic_names::CLUSTER_METADATA;
-use quipu_core::wire::messages::describe_configs::{
+use quipu_base::balancer::status::{BalancerStatus, STATUS};
+use quipu_base::topic_names::CLUSTER_METADATA;
+use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource,
 };
-use quipu_core::wire::messages::describe_quorum::{
+use quipu_protocol::wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartition, DescribeQuorumRequestTopic,
     DescribeQuorumResponsePartition,
 };
-use quipu_core::wire::resource_type::BROKER;
-use quipu_core::wire::{Request, Response};
+use quipu_protocol::wire::resource_type::BROKER;
+use quipu_protocol::wire::{Request, Response};
 
 pub(super) fn describe_balancer() -> Request {
     let resource = DescribeConfigsResource {

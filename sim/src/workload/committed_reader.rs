@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use quipu_client::{
     Command, ConsumerSettings, Event, Isolation, Reset, Start, Target, TopicPartition,
 };
-use quipu_core::ids::Offset;
-use quipu_core::wire::messages::list_offsets::{
+use quipu_protocol::ids::Offset;
+use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::wire::{ErrorCode, Response};
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;

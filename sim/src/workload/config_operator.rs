@@ -2,18 +2,18 @@
 //! read-only admin requests.
 
 use quipu_client::{CallError, Event, Target, TopicPartition};
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::add_raft_voter::AddRaftVoterRequest;
-use quipu_core::wire::messages::describe_configs::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::add_raft_voter::AddRaftVoterRequest;
+use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource,
 };
-use quipu_core::wire::messages::incremental_alter_configs as alter;
-use quipu_core::wire::messages::list_offsets::{
+use quipu_protocol::wire::messages::incremental_alter_configs as alter;
+use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use quipu_core::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
-use quipu_core::wire::resource_type::TOPIC;
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
+use quipu_protocol::wire::resource_type::TOPIC;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;

@@ -3,13 +3,13 @@
 
 use std::collections::VecDeque;
 
+use quipu_base::balancer::command::BalancerCommand;
+use quipu_base::balancer::decommission::{Member, Step, VoterChanges, are_empty};
 use quipu_client::{CallError, Event, Target};
-use quipu_core::cluster::balancer::command::BalancerCommand;
-use quipu_core::cluster::balancer::decommission::{Member, Step, VoterChanges, are_empty};
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::describe_cluster::DescribeClusterRequest;
-use quipu_core::wire::messages::unregister_broker::UnregisterBrokerRequest;
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::describe_cluster::DescribeClusterRequest;
+use quipu_protocol::wire::messages::unregister_broker::UnregisterBrokerRequest;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::balancer_operator::{Task, error_of};

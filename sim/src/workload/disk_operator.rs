@@ -2,16 +2,18 @@
 //! with one of them forgotten.
 
 use quipu_client::{CallError, Event, Target};
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::alter_replica_log_dirs::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
-use quipu_core::wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsTopic};
-use quipu_core::wire::messages::incremental_alter_configs::{
+use quipu_protocol::wire::messages::describe_log_dirs::{
+    DescribeLogDirsRequest, DescribeLogDirsTopic,
+};
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use quipu_core::wire::resource_type::BROKER;
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::resource_type::BROKER;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::balancer_operator::error_of;

@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 
 use quipu_client::{CallError, Command, Event, Target, TopicPartition};
-use quipu_core::ids::ProducerId;
-use quipu_core::record::BatchBuilder;
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::{Env, Workload, produce_by_hand};

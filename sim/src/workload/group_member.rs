@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_client::{ClientSettings, ConsumerSettings, MemberSettings};
-use quipu_client::{Command, Event, Fetched, Outcome, Reset, Strategy, TopicPartition};
-use quipu_core::ids::Offset;
+use quipu_client::{
+    ClientSettings, Command, ConsumerSettings, Event, Fetched, MemberSettings, Outcome, Reset,
+    Strategy, TopicPartition,
+};
+use quipu_protocol::ids::Offset;
 use serde::{Deserialize, Serialize};
 
 use super::{Env, Workload, assigned_consumer, be_patient};

@@ -2,11 +2,11 @@
 //! other clients are super users. A guest's requests change nothing even if they are allowed, so
 //! that all other claims hold as without guests.
 
+use quipu_base::security::acl::Operation::*;
+use quipu_base::security::acl::{ANY, CLUSTER, PatternType, Permission, ResourceType};
 use quipu_client::{ClientSettings, Event, Target};
-use quipu_core::ids::BrokerId;
-use quipu_core::security::acl::Operation::*;
-use quipu_core::security::acl::{ANY, CLUSTER, PatternType, Permission, ResourceType};
-use quipu_core::wire::{Request, messages as m, resource_type};
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::{Request, messages as m, resource_type};
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;

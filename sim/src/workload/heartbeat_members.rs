@@ -5,12 +5,12 @@
 use std::collections::BTreeSet;
 
 use quipu_client::{Event, Target};
-use quipu_core::ids::TopicId;
-use quipu_core::wire::messages::consumer_group_heartbeat::{
+use quipu_protocol::ids::TopicId;
+use quipu_protocol::wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-use quipu_core::wire::messages::offset_commit as oc;
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::wire::messages::offset_commit as oc;
+use quipu_protocol::wire::{ErrorCode, Response};
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;

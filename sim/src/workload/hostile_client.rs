@@ -2,8 +2,7 @@
 //! deletes records, and sends malformed frames.
 
 use quipu_client::{CallError, Event, Target, TopicPartition};
-use quipu_core::wire::messages as m;
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::{ErrorCode, Request, Response, messages as m};
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;

@@ -3,11 +3,11 @@
 //! the answers.
 
 use quipu_client::{Event, Target, TopicPartition};
-use quipu_core::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use quipu_core::wire::messages::list_offsets::{
+use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use quipu_core::wire::{Request, Response};
+use quipu_protocol::wire::{Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;

@@ -1,18 +1,18 @@
 //! An operator who restarts brokers in turn with `quipu cluster maintenance`, and may forget to end
 //! it. The decisions are those of the command line.
 
+use quipu_base::balancer::command::BalancerCommand;
+use quipu_base::balancer::reasons::Exclusion;
 use quipu_client::maintenance::{Hindrance, PlannedStop, replicas_behind};
 use quipu_client::{CallError, Event, Target, metadata_of};
-use quipu_core::cluster::balancer::command::BalancerCommand;
-use quipu_core::cluster::balancer::state::Exclusion;
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::describe_configs::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
-use quipu_core::wire::messages::elect_leaders::ElectLeadersRequest;
-use quipu_core::wire::messages::metadata::MetadataResponse;
-use quipu_core::wire::resource_type::TOPIC;
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::messages::elect_leaders::ElectLeadersRequest;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::resource_type::TOPIC;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::balancer_operator::{Task, error_of};

@@ -2,10 +2,9 @@
 //! bytes.
 
 use bytes::Bytes;
-use quipu_core::record::BatchBuilder;
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages as m;
-use quipu_core::wire::{Out, Request, RequestHeader, encode_request};
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::{Out, Request, RequestHeader, encode_request, messages as m};
 
 use crate::rng::Rng;
 
@@ -177,7 +176,7 @@ mod tests {
         let mut read = 0;
         for _ in 0..2_000 {
             let frame = frame(&mut rng);
-            read += u32::from(quipu_core::wire::decode_request(&frame).is_ok());
+            read += u32::from(quipu_protocol::wire::decode_request(&frame).is_ok());
         }
         assert!((400..1_800).contains(&read), "{read} of 2000 can be read");
     }

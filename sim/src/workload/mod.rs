@@ -43,9 +43,8 @@ pub(crate) mod unclean_elector;
 pub mod wraparound_producer;
 
 use bytes::Bytes;
-use quipu_client::ClientSettings;
-use quipu_client::{Command, Event, TopicPartition};
-use quipu_core::time::Timestamp;
+use quipu_client::{ClientSettings, Command, Event, TopicPartition};
+use quipu_protocol::time::Timestamp;
 
 use crate::history::{Fate, History, Sent};
 use crate::rng::Rng;

@@ -2,13 +2,13 @@
 //! claims.
 
 use quipu_client::{Event, Target, TopicPartition};
-use quipu_core::wire::messages::list_offsets::{
+use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use quipu_core::wire::messages::offset_fetch::{
+use quipu_protocol::wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::wire::{ErrorCode, Response};
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;

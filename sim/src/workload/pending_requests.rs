@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quipu_client::{Command, Target};
-use quipu_core::wire::Request;
+use quipu_protocol::wire::Request;
 
 use super::Env;
 

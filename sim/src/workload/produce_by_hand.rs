@@ -3,11 +3,15 @@
 
 use bytes::Bytes;
 use quipu_client::{NewRecord, TopicPartition};
-use quipu_core::ids::ProducerId;
-use quipu_core::record::BatchBuilder;
-use quipu_core::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use quipu_core::wire::{ErrorCode, Request};
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::wire::messages::init_producer_id::{
+    InitProducerIdRequest, InitProducerIdResponse,
+};
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::{ErrorCode, Request};
 
 /// Returns a request for a producer id.
 pub fn identity() -> Request {

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use quipu_client::{Acks, ClientSettings, ProducerSettings};
-use quipu_client::{Command, Event, Outcome, TopicPartition};
-use quipu_core::record::Codec;
+use quipu_client::{
+    Acks, ClientSettings, Command, Event, Outcome, ProducerSettings, TopicPartition,
+};
+use quipu_protocol::record::Codec;
 use serde::{Deserialize, Serialize};
 
 use super::{Env, Workload};

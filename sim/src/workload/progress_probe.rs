@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quipu_client::{CallError, ClientSettings, Event, Target, TopicPartition};
-use quipu_core::ids::ProducerId;
-use quipu_core::record::BatchBuilder;
-use quipu_core::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use quipu_core::wire::messages::offset_commit::{
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quipu_protocol::wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use super::pending_requests::PendingRequests;
 use super::{Env, Workload, produce_by_hand};

@@ -1,10 +1,10 @@
 //! Draws reassignments, cancellations of reassignments, and elections of preferred leaders.
 
-use quipu_core::wire::Request;
-use quipu_core::wire::messages::alter_partition_reassignments::{
+use quipu_protocol::wire::Request;
+use quipu_protocol::wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use quipu_core::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use quipu_protocol::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use serde::{Deserialize, Serialize};
 
 use super::topic_plan::TopicPlan;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quipu_client::{ClientSettings, Command, Event};
-use quipu_core::time::{Instant, Now};
-use quipu_core::wire::Response;
+use quipu_protocol::time::{Instant, Now};
+use quipu_protocol::wire::Response;
 use quipu_registry::interface::{Effect, Input, RegistrySettings, RequestId, client_settings};
 use quipu_registry::languages::{Languages, Resolved};
 use quipu_registry::machine::Registry;

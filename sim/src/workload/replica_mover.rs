@@ -1,10 +1,10 @@
 //! An operator who moves replicas between the log directories of brokers, also while earlier moves
 //! are under way.
 
+use quipu_base::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
 use quipu_client::{Event, Target};
-use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::alter_replica_log_dirs::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
 use serde::{Deserialize, Serialize};

@@ -2,8 +2,8 @@
 //! and look up the ids that other instances have answered. Claim H19 judges the answers.
 
 use quipu_client::{ClientSettings, Command, Event, Target};
-use quipu_core::wire::Response;
-use quipu_core::wire::messages::incremental_alter_configs::{
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use serde::{Deserialize, Serialize};

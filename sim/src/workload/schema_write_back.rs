@@ -2,7 +2,7 @@
 //! it back. Claim H19 then expects every answered schema in it.
 
 use quipu_client::{Command, Target};
-use quipu_core::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 use super::Env;
 use super::registry_instance::Answered;

@@ -2,19 +2,19 @@
 //! the operator removes every quota that a broker still lists: a client whose requests time out
 //! before its quota admits them would never finish.
 
+use quipu_base::security::scram::{ITERATIONS, Scram};
 use quipu_client::{Event, Target};
-use quipu_core::ids::BrokerId;
-use quipu_core::security::scram::{ITERATIONS, Scram};
-use quipu_core::wire::messages::alter_client_quotas::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, QuotaChange, QuotaOp,
 };
-use quipu_core::wire::messages::alter_user_scram_credentials::{
+use quipu_protocol::wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use quipu_core::wire::messages::describe_client_quotas::{
+use quipu_protocol::wire::messages::describe_client_quotas::{
     DescribeClientQuotasRequest, EntityData, EntryData,
 };
-use quipu_core::wire::{Request, Response};
+use quipu_protocol::wire::{Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;

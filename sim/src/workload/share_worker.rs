@@ -3,19 +3,18 @@
 
 use quipu_client::share::{Acknowledgement, Delivery, ShareConsumer, has_finished, offsets_of};
 use quipu_client::{Command, Event, Target};
-use quipu_core::time::Instant;
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::alter_share_group_offsets::{
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, RequestedPartition, RequestedTopic,
 };
-use quipu_core::wire::messages::create_topics::{
+use quipu_protocol::wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use quipu_core::wire::messages::delete_groups::DeleteGroupsRequest;
-use quipu_core::wire::messages::incremental_alter_configs::{
+use quipu_protocol::wire::messages::delete_groups::DeleteGroupsRequest;
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use quipu_core::wire::{Request, Response, resource_type};
+use quipu_protocol::wire::{ErrorCode, Request, Response, resource_type};
 use serde::{Deserialize, Serialize};
 
 use super::topic_plan::TopicPlan;

@@ -1,11 +1,11 @@
 //! The heartbeats of a simulated streams application. It has a subtopology for each source topic,
 //! with that topic's name. The first has state.
 
-use quipu_core::ids::TopicId;
-use quipu_core::wire::messages::consumer_group_heartbeat::{
+use quipu_protocol::ids::TopicId;
+use quipu_protocol::wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-use quipu_core::wire::messages::streams_group_heartbeat::{
+use quipu_protocol::wire::messages::streams_group_heartbeat::{
     Endpoint, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, Subtopology, TaskIds,
     TopicInfo, Topology,
 };

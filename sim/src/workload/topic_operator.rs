@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quipu_client::{CallError, Command, Event, Target, TopicPartition};
-use quipu_core::record::BatchBuilder;
-use quipu_core::wire::messages::create_topics::{
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use quipu_core::wire::messages::delete_records::{
+use quipu_protocol::wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
-use quipu_core::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::reassignments::ReassignmentsPlan;

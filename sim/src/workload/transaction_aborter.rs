@@ -3,10 +3,10 @@
 
 use quipu_client::hanging_check::{HangingCheck, Objection, describe_producers, end_marker};
 use quipu_client::{Event, Target, TopicPartition, metadata_of};
-use quipu_core::ids::BrokerId;
-use quipu_core::record::control::Outcome;
-use quipu_core::wire::Response;
-use quipu_core::wire::messages::describe_producers::ProducerState;
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::record::control::Outcome;
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::messages::describe_producers::ProducerState;
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;

@@ -2,21 +2,21 @@
 
 use bytes::Bytes;
 use quipu_client::TopicPartition;
-use quipu_core::ids::ProducerId;
-use quipu_core::wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
-use quipu_core::wire::messages::add_partitions_to_txn::{
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
+use quipu_protocol::wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
-use quipu_core::wire::messages::end_txn::EndTxnRequest;
-use quipu_core::wire::messages::find_coordinator::FindCoordinatorRequest;
-use quipu_core::wire::messages::init_producer_id::InitProducerIdRequest;
-use quipu_core::wire::messages::offset_fetch::{
+use quipu_protocol::wire::messages::end_txn::EndTxnRequest;
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::init_producer_id::InitProducerIdRequest;
+use quipu_protocol::wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
-use quipu_core::wire::messages::txn_offset_commit::{
+use quipu_protocol::wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use super::produce_by_hand;
 

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quipu_client::{CallError, ClientSettings, Command, Event, Target, TopicPartition};
-use quipu_core::ids::ProducerId;
-use quipu_core::record::BatchBuilder;
-use quipu_core::wire::{ApiKey, ErrorCode, Response};
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::wire::{ApiKey, ErrorCode, Response};
 use serde::{Deserialize, Serialize};
 
 use super::{Env, Workload, produce_by_hand, transaction_requests as requests};

@@ -2,8 +2,8 @@
 //! partition.
 
 use quipu_client::{Event, Target, TopicPartition};
-use quipu_core::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use quipu_protocol::wire::{ErrorCode, Response};
 
 use super::pending_requests::PendingRequests;
 use super::{Env, Workload};

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::cluster::balancer::plan::DiskUsage;
-use quipu_core::config::BrokerConfig;
-use quipu_core::config::balancer::BalancerMode;
-use quipu_core::ids::{BrokerId, LogId};
-use quipu_core::storage::disk::Disk;
+use quipu_base::balancer::plan::DiskUsage;
+use quipu_base::config::BrokerConfig;
+use quipu_base::config::balancer::BalancerMode;
+use quipu_protocol::ids::{BrokerId, LogId};
+use quipu_storage::disk::Disk;
 
 use super::event_queue::Moment;
 use super::healed_cluster::HealedCluster;

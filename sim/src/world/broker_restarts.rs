@@ -1,7 +1,7 @@
 //! Ends broker processes, by a stop, a kill or a power loss, and starts them again.
 
 use quipu_core::broker::Broker;
-use quipu_core::ids::BrokerId;
+use quipu_protocol::ids::BrokerId;
 
 use super::address::Place;
 use super::decommissioned_brokers::Return;

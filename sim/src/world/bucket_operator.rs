@@ -1,13 +1,13 @@
 //! What operators and faults do to the bucket of a running cluster.
 
+use quipu_base::config::remote::{COMMAND, GIVE_UP, TAKE_OVER};
 use quipu_core::broker::Broker;
-use quipu_core::config::remote::{COMMAND, GIVE_UP, TAKE_OVER};
-use quipu_core::ids::{LogId, Offset};
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::incremental_alter_configs::{
+use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use quipu_core::wire::resource_type::{BROKER, TOPIC};
+use quipu_protocol::wire::resource_type::{BROKER, TOPIC};
 
 use super::event_queue::Moment;
 use super::servers::Servers;

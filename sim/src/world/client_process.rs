@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use quipu_client::Client;
-use quipu_client::ClientSettings;
-use quipu_client::Failure;
-use quipu_client::{Address, ClientEffect, ClientInput, Event as Told};
-use quipu_core::ids::ConnId;
+use quipu_client::{
+    Address, Client, ClientEffect, ClientInput, ClientSettings, Event as Told, Failure,
+};
+use quipu_protocol::ids::ConnId;
 
 use super::address::{LinkId, PORT, Place, Way};
 use super::clock::Clock;

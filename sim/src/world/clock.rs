@@ -1,7 +1,7 @@
 //! The clocks of one machine. Both run slightly too fast or too slow. The wall clock is also wrong,
 //! and may jump.
 
-use quipu_core::time::{Instant, Now, Timestamp};
+use quipu_protocol::time::{Instant, Now, Timestamp};
 
 use super::event_queue::Moment;
 

@@ -2,8 +2,8 @@
 //! and its id is used again. That disk excuses nothing, since the cluster has said that it can do
 //! without it.
 
-use quipu_core::cluster::image::MetadataImage;
-use quipu_core::ids::BrokerId;
+use quipu_metadata::cluster::image::MetadataImage;
+use quipu_protocol::ids::BrokerId;
 
 use super::address::peer_address;
 use crate::plan::{Deeds, Plan};

@@ -2,16 +2,15 @@
 
 use bytes::Bytes;
 use quipu_core::exchange::downloads::Download;
-use quipu_core::ids::LogRange;
-use quipu_core::ids::{ConnId, LaneId, LoadId, LogId, LookupId, Offset};
-use quipu_core::peer::message::Channel;
-use quipu_core::share::dead_letters::DeadLetterOrder;
-use quipu_core::storage::ops::Lookup;
-use quipu_core::storage::remote::orders::{RemoteOrder, RemoteOutcome};
-use quipu_core::storage::remote::read::RemoteLookup;
-use quipu_core::storage::remote::store::RemoteResult;
-use quipu_core::storage::round_pipeline::RoundNumber;
-use quipu_core::sweep::order::{SweepOrder, Swept};
+use quipu_protocol::ids::{ConnId, LaneId, LoadId, LogId, LogRange, LookupId, Offset};
+use quipu_step::peer::message::Channel;
+use quipu_step::share::dead_letters::DeadLetterOrder;
+use quipu_step::sweep_order::{SweepOrder, Swept};
+use quipu_storage::ops::Lookup;
+use quipu_storage::remote::orders::{RemoteOrder, RemoteOutcome};
+use quipu_storage::remote::read::RemoteLookup;
+use quipu_storage::remote::store::RemoteResult;
+use quipu_storage::round_pipeline::RoundNumber;
 
 use super::address::{LinkId, Place, Way};
 use super::event_queue::Moment;

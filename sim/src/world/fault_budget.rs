@@ -4,9 +4,9 @@
 
 use std::ops::Range;
 
+use quipu_base::topic_names::{CLUSTER_METADATA, TRANSACTION_STATE};
 use quipu_client::TopicPartition;
-use quipu_core::cluster::topic_names::{CLUSTER_METADATA, TRANSACTION_STATE};
-use quipu_core::ids::LogId;
+use quipu_protocol::ids::LogId;
 
 use super::World;
 use super::log_directory::log_of;
@@ -296,11 +296,6 @@ impl World {
 
     /// Excuses the partitions of a cluster that have lost their last intact replica.
     pub(super) fn excuse_what_is_lost(&mut self) {
-        #[expect(deprecated, reason = "programs outside the workspace may still read it")]
-        {
-            self.history.damaged = self.watch.damaged.contains(&true);
-        }
-
         self.history.lost_metadata |= self.watch.metadata.torn;
 
         for (partition, lost_from) in self.watch.impaired() {

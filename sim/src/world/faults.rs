@@ -1,7 +1,7 @@
 //! Injects the faults of a plan into a world, and ends them.
 
 use quipu_core::broker::Broker;
-use quipu_core::cluster::features::FeatureLevel;
+use quipu_metadata::cluster::features::FeatureLevel;
 
 use super::address::Place;
 use super::disk_speed::DiskSpeed;

@@ -1,12 +1,12 @@
 //! What `quipu cluster health` would report: its own function, given the status of each broker that
 //! would answer it.
 
+use quipu_base::health::code::Code;
+use quipu_base::health::observations::Observations;
+use quipu_base::health::verdict::Health;
+use quipu_base::topic_names::GROUP_OFFSETS;
 use quipu_core::broker::observations;
-use quipu_core::cluster::image::MetadataImage;
-use quipu_core::cluster::topic_names::GROUP_OFFSETS;
-use quipu_core::health::code::Code;
-use quipu_core::health::observations::Observations;
-use quipu_core::health::verdict::Health;
+use quipu_metadata::cluster::image::MetadataImage;
 
 use super::event_queue::Moment;
 use super::server::Server;

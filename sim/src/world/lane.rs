@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::ids::WriteSequence;
-use quipu_core::storage::Store;
-use quipu_core::storage::early_sync::EarlySync;
-use quipu_core::storage::error::LogDirFailure;
-use quipu_core::storage::ops::{StoreOp, Stored};
-use quipu_core::storage::round_pipeline::{RoundNumber, RoundPipeline, RoundSync};
-use quipu_core::storage::sync_depth::SyncDepth;
-use quipu_core::storage::written_round::{SyncedRound, WrittenRound};
+use quipu_protocol::ids::WriteSequence;
+use quipu_storage::Store;
+use quipu_storage::early_sync::EarlySync;
+use quipu_storage::error::LogDirFailure;
+use quipu_storage::ops::{StoreOp, Stored};
+use quipu_storage::round_pipeline::{RoundNumber, RoundPipeline, RoundSync};
+use quipu_storage::sync_depth::SyncDepth;
+use quipu_storage::written_round::{SyncedRound, WrittenRound};
 
 use crate::disk::SimDisk;
 use crate::world::event_queue::Moment;

@@ -2,8 +2,8 @@
 
 use std::ops::{Deref, DerefMut};
 
-use quipu_core::cluster::image::MetadataImage;
-use quipu_core::ids::BrokerId;
+use quipu_metadata::cluster::image::MetadataImage;
+use quipu_protocol::ids::BrokerId;
 
 use super::World;
 use super::client_process::User;

@@ -1,6 +1,6 @@
 //! Reads the partition from the name of a log directory, independently of the broker's own code.
 
-use quipu_core::ids::{LogId, TopicId};
+use quipu_protocol::ids::{LogId, TopicId};
 
 /// The number of characters of a topic id.
 const ID_CHARS: usize = 22;

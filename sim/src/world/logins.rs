@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 
 use base64ct::{Base64, Encoding};
 use bytes::Bytes;
-use quipu_core::exchange::sasl::mechanisms::Mechanism;
-use quipu_core::ids::ConnId;
-use quipu_core::security::scram::Scram;
-use quipu_core::wire::messages::sasl_authenticate::SaslAuthenticateRequest;
-use quipu_core::wire::messages::sasl_handshake::SaslHandshakeRequest;
-use quipu_core::wire::{self, ApiKey, Out, Request, RequestHeader, Response};
+use quipu_base::sasl::mechanisms::Mechanism;
+use quipu_base::security::scram::Scram;
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::wire::messages::sasl_authenticate::SaslAuthenticateRequest;
+use quipu_protocol::wire::messages::sasl_handshake::SaslHandshakeRequest;
+use quipu_protocol::wire::{self, ApiKey, Out, Request, RequestHeader, Response};
 
 use super::event_queue::Moment;
 use crate::accounts::{self, USERS};

@@ -5,8 +5,8 @@
 //! disks also forget how far they were synced, no broker can tell that from a cluster that has lost
 //! one broker for good.
 
-use quipu_core::cluster::features::FeatureLevel;
-use quipu_core::ids::LogId;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::ids::LogId;
 
 use super::World;
 use super::log_directory::log_of;

@@ -531,9 +531,3 @@ impl World {
         self.queue.plan_in(LOOK, Event::Look);
     }
 }
-
-/// The former name of [`client_process`].
-#[deprecated(note = "renamed to `client_process`")]
-pub mod user {
-    pub use super::client_process::*;
-}

@@ -15,10 +15,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use quipu_core::ids::ConnId;
-use quipu_core::peer::frame::{self, PROGRESS_INTERVAL};
-use quipu_core::peer::handshake::PeerIdentity;
-use quipu_core::peer::message::Channel;
+use quipu_protocol::ids::ConnId;
+use quipu_step::peer::frame::{self, PROGRESS_INTERVAL};
+use quipu_step::peer::handshake::PeerIdentity;
+use quipu_step::peer::message::Channel;
 
 pub use super::address::{LinkId, Place, Way};
 use super::event::Event;

@@ -9,8 +9,8 @@
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
-use quipu_core::cluster::partition::PartitionState;
-use quipu_core::ids::{BrokerId, LogId};
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_protocol::ids::{BrokerId, LogId};
 
 use super::client_process::User;
 use super::clock::Clock;

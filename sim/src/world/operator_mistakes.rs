@@ -3,8 +3,8 @@
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
-use quipu_core::cluster::image::MetadataImage;
-use quipu_core::ids::{BrokerId, LogId};
+use quipu_metadata::cluster::image::MetadataImage;
+use quipu_protocol::ids::{BrokerId, LogId};
 
 use super::drills::try_backup;
 use super::event::Event;

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use quipu_core::ids::{BrokerId, ConnId};
-use quipu_core::peer::backoff::Backoff;
-use quipu_core::peer::handshake::PeerIdentity;
-use quipu_core::peer::message::Channel;
+use quipu_protocol::ids::{BrokerId, ConnId};
+use quipu_step::peer::backoff::Backoff;
+use quipu_step::peer::handshake::PeerIdentity;
+use quipu_step::peer::message::Channel;
 
 use super::address::{LinkId, Place, Way};
 use super::event::Event;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::view::QuorumView;
-use quipu_core::cluster::image::Topic;
-use quipu_core::cluster::partition::PartitionState;
-use quipu_core::ids::{BrokerId, LogId};
+use quipu_metadata::cluster::image::Topic;
+use quipu_metadata::cluster::partition::PartitionState;
 use quipu_picture::picture::{BrokerColumn, GroupPosition, PartitionRow, Picture, Replica};
+use quipu_protocol::ids::{BrokerId, LogId};
 
 use super::server::Server;
 use super::{Phase, World};

@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::topic_names::GROUP_OFFSETS;
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
-use quipu_core::cluster::partition::PartitionState;
-use quipu_core::cluster::records::MetadataRecord;
-use quipu_core::cluster::registered_broker::DirectoryId;
-use quipu_core::cluster::topic_names::GROUP_OFFSETS;
-use quipu_core::ids::{BrokerId, LogId};
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_metadata::cluster::registered_broker::DirectoryId;
+use quipu_protocol::ids::{BrokerId, LogId};
 
 use super::client_process::User;
 use super::clock::Clock;

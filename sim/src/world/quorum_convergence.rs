@@ -2,7 +2,7 @@
 //! become equal.
 
 use quipu_core::broker::view::QuorumView;
-use quipu_core::ids::LogId;
+use quipu_protocol::ids::LogId;
 
 use super::event_queue::Moment;
 use super::healed_cluster::HealedCluster;

@@ -2,7 +2,7 @@
 //! logs of partitions that it does not replicate.
 
 use quipu_client::TopicPartition;
-use quipu_core::ids::{BrokerId, LogId};
+use quipu_protocol::ids::{BrokerId, LogId};
 
 use super::event_queue::Moment;
 use super::healed_cluster::HealedCluster;

@@ -2,20 +2,20 @@
 //!
 //! It runs in a world of its own, without faults and with a copy of the bucket. No other claim looks at it.
 
+use quipu_base::config::remote::UPLOAD_INTERVAL;
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
-use quipu_core::config::remote::UPLOAD_INTERVAL;
-use quipu_core::ids::Offset;
-use quipu_core::restore::RestoreOptions;
-use quipu_core::storage::remote::keys::Named as Key;
+use quipu_protocol::ids::Offset;
+use quipu_remote::restore::RestoreOptions;
+use quipu_storage::remote::keys::Named as Key;
 
 use super::address::peer_address;
-use super::bucket_operator::Backup;
+use super::bucket_operator::{self, Backup};
 use super::event::Event;
 use super::event_queue::Moment;
 use super::network::Weather;
 use super::tiering::{clock_spread_ms, restore_options};
-use super::{LOOK, Phase, World, bucket_operator};
+use super::{LOOK, Phase, World};
 use crate::bucket::{BucketFaults, SimBucket};
 use crate::claims::Verdict;
 use crate::claims::tiering::restore::Restored;

@@ -16,12 +16,12 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use quipu_base::sasl;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Effect, Input, Note};
-use quipu_core::cluster::features::FeatureLevel;
-use quipu_core::exchange::sasl;
-use quipu_core::ids::ConnId;
-use quipu_core::peer::handshake::PeerIdentity;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::ids::ConnId;
+use quipu_step::interface::{Effect, Input, Note};
+use quipu_step::peer::handshake::PeerIdentity;
 
 use self::cleaner::CleanerDelays;
 use self::crash_in_load::CrashInLoad;

@@ -3,7 +3,7 @@
 use std::ops::{Deref, DerefMut};
 
 use quipu_core::broker::Broker;
-use quipu_core::cluster::features::FeatureLevel;
+use quipu_metadata::cluster::features::FeatureLevel;
 
 use super::server::Server;
 

@@ -1,9 +1,9 @@
 //! Rehearses restores, and checks the bucket at the end of a run.
 
-use quipu_core::config::remote::{DELETE_DELAY, UPLOAD_INTERVAL};
-use quipu_core::ids::BrokerId;
-use quipu_core::restore::RestoreOptions;
-use quipu_core::time::Timestamp;
+use quipu_base::config::remote::{DELETE_DELAY, UPLOAD_INTERVAL};
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::time::Timestamp;
+use quipu_remote::restore::RestoreOptions;
 
 use super::event::Event;
 use super::event_queue::{EventQueue, Moment};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::ids::{LogDirId, LogId};
+use quipu_protocol::ids::{LogDirId, LogId};
 
 use super::event::Event;
 use super::event_queue::Moment;

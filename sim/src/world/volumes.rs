@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::config::BrokerConfig;
-use quipu_core::ids::LogDirId;
-use quipu_core::storage::log_dirs::ListedDir;
-use quipu_core::storage::ops::Recovered;
+use quipu_base::config::BrokerConfig;
+use quipu_protocol::ids::LogDirId;
+use quipu_storage::log_dirs::ListedDir;
+use quipu_storage::ops::Recovered;
 
 use crate::disk::SimDisk;
 use crate::log_dirs;

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
-use quipu_core::ids::{BrokerId, LeaderEpoch, Offset};
-use quipu_core::peer::handshake::Me;
-use quipu_core::peer::message::PeerMessage;
-use quipu_core::quorum::messages::{Body, Message, QuorumAnswer};
-use quipu_core::record::BatchBuilder;
-use quipu_core::time::Timestamp;
+use quipu_metadata::quorum::messages::{Body, Message, QuorumAnswer};
 use quipu_net::peer::{PeerEvent, PeerLimits, PeerOptions, Peers};
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, Offset};
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_step::peer::handshake::Me;
+use quipu_step::peer::message::PeerMessage;
 use tokio::time::sleep;
 
 /// The number of each message that a broker has received from the other one.

@@ -6,17 +6,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use madsim::runtime::Handle;
-use quipu_core::broker::startup_checks::StartOptions;
-use quipu_core::config::BrokerConfig;
-use quipu_core::record::BatchBuilder;
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use quipu_core::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use quipu_core::wire::{self, ErrorCode, Out, Request, RequestHeader, Response};
+use quipu_base::config::BrokerConfig;
+use quipu_membership::StartOptions;
 use quipu_net::{Limits, ListenerOptions, Node, NodeOptions};
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::{self, ErrorCode, Out, Request, RequestHeader, Response};
 use quipu_sim::disk::SimDisk;
+use quipu_storage::{FreshIdentity, Store, StoreOptions};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};

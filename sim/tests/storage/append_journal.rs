@@ -1,7 +1,7 @@
 //! Small appends that are synced through the append journal.
 
-use quipu_core::disk::Disk;
 use quipu_sim::disk::Loss;
+use quipu_storage::disk::Disk;
 
 use super::*;
 
@@ -88,7 +88,7 @@ fn journal_of_an_older_release_is_replayed() {
         let mut point = disk.contents("recovery-point").expect("it is there").to_vec();
         point[7] = older;
         point[16..20].fill(0);
-        let checksum = quipu_core::record::batch::crc32c(&point);
+        let checksum = quipu_protocol::record::batch::crc32c(&point);
         point[16..20].copy_from_slice(&checksum.to_be_bytes());
 
         let file = disk.open("recovery-point").expect("it is there");

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::producer_state::ProducerTable;
-use quipu_core::record::{Record, Records};
-use quipu_core::storage::compaction::cleaner::Cleaner;
-use quipu_core::storage::compaction::progress::{CleanerError, CleanerOrder, Compaction, Progress};
+use quipu_protocol::producer_state::ProducerTable;
+use quipu_protocol::record::{Record, Records};
+use quipu_storage::compaction::cleaner::Cleaner;
+use quipu_storage::compaction::progress::{CleanerError, CleanerOrder, Compaction, Progress};
 
 use super::compaction_history::{History, committed};
 use super::*;

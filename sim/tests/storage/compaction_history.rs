@@ -1,10 +1,10 @@
 //! The drawn batches with which the tests of compaction fill a log, and what a consumer sees of them.
 
-use quipu_core::ids::ProducerId;
-use quipu_core::producer_state::ProducerTable;
-use quipu_core::record::control::{Ends, Marker, Outcome};
-use quipu_core::record::{Record, Records};
-use quipu_core::storage::compaction::progress::Compaction;
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::producer_state::ProducerTable;
+use quipu_protocol::record::control::{Ends, Marker, Outcome};
+use quipu_protocol::record::{Record, Records};
+use quipu_storage::compaction::progress::Compaction;
 
 use super::*;
 
@@ -77,9 +77,9 @@ impl History {
             return marker.build(Timestamp(self.now));
         }
         let codec = if rng.percent(30) {
-            quipu_core::record::Codec::Lz4
+            quipu_protocol::record::Codec::Lz4
         } else {
-            quipu_core::record::Codec::None
+            quipu_protocol::record::Codec::None
         };
         let mut builder = BatchBuilder::new().compression(codec, None);
         let records = 1 + rng.below(4) as i32;

@@ -1,8 +1,8 @@
 //! Consumers get no batches without records, and no headers of markers. Replicas get both.
 
-use quipu_core::ids::ProducerId;
-use quipu_core::record::control::{Ends, Marker, Outcome};
-use quipu_core::record::filter::{Filtered, Unpacked};
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::control::{Ends, Marker, Outcome};
+use quipu_protocol::record::filter::{Filtered, Unpacked};
 
 use super::*;
 

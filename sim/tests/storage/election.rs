@@ -1,8 +1,8 @@
 //! The stored state of elections: what the disk has acknowledged survives any crash, and nothing
 //! else is taken for it.
 
-use quipu_core::disk::Disk;
-use quipu_core::storage::ops::BothSlotsDamaged;
+use quipu_storage::disk::Disk;
+use quipu_storage::ops::BothSlotsDamaged;
 
 use super::*;
 

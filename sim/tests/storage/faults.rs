@@ -1,8 +1,7 @@
 //! Disks that fail or have flipped bits, and how the storage handles them.
 
-use quipu_core::disk::Disk;
-
-use quipu_core::ids::ProducerId;
+use quipu_protocol::ids::ProducerId;
+use quipu_storage::disk::Disk;
 
 use super::*;
 
@@ -170,7 +169,7 @@ fn missing_segment_below_the_recovery_point_takes_the_log_offline() {
     let mut store = filled(&disk, 5);
     run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
     drop(store);
-    use quipu_core::disk::Disk;
+    use quipu_storage::disk::Disk;
     let file = disk.open(FIRST).expect("there");
     disk.set_len(&file, 150).expect("cut");
     for _ in 0..2 {

@@ -1,7 +1,7 @@
 //! Logs whose offsets have gaps: what a reader finds there, and how a gap is told from damage.
 
-use quipu_core::disk::Disk;
-use quipu_core::storage::ops::TailKind;
+use quipu_storage::disk::Disk;
+use quipu_storage::ops::TailKind;
 
 use super::*;
 

@@ -1,8 +1,8 @@
 //! Several lanes in one log directory, and the files that they share.
 
-use quipu_core::disk::Disk;
-use quipu_core::storage::lanes::METADATA_DIR;
-use quipu_core::storage::log_dirs::LogDirs;
+use quipu_storage::disk::Disk;
+use quipu_storage::lanes::METADATA_DIR;
+use quipu_storage::log_dirs::LogDirs;
 
 use super::*;
 

@@ -1,9 +1,9 @@
 //! A broker with several log directories: adding one, missing one, and replacing one.
 
-use quipu_core::disk::Disk;
-use quipu_core::ids::LogDirId;
-use quipu_core::storage::log_dirs::{ListedDir, LogDirs};
-use quipu_core::storage::placement::{FoundLogDirs, LogDirState, Placement, PlacementChanges};
+use quipu_protocol::ids::LogDirId;
+use quipu_storage::disk::Disk;
+use quipu_storage::log_dirs::{ListedDir, LogDirs};
+use quipu_storage::placement::{FoundLogDirs, LogDirState, Placement, PlacementChanges};
 
 use super::*;
 

@@ -31,15 +31,14 @@ mod written;
 mod written_rounds;
 
 use bytes::Bytes;
-use quipu_core::disk::Disk;
-use quipu_core::ids::LogRange;
-use quipu_core::ids::{LeaderEpoch, LogId, Offset, TopicId, WriteSequence};
-use quipu_core::record::{Batch, BatchBuilder};
-use quipu_core::storage::ops::{Found, Lookup, Recovered, StoreOp, Stored};
-use quipu_core::storage::{FreshIdentity, ReadError, Store, StoreOptions};
-use quipu_core::time::Timestamp;
+use quipu_protocol::ids::{LeaderEpoch, LogId, LogRange, Offset, TopicId, WriteSequence};
+use quipu_protocol::record::{Batch, BatchBuilder};
+use quipu_protocol::time::Timestamp;
 use quipu_sim::disk::SimDisk;
 use quipu_sim::rng::Rng;
+use quipu_storage::disk::Disk;
+use quipu_storage::ops::{Found, Lookup, Recovered, StoreOp, Stored};
+use quipu_storage::{FreshIdentity, ReadError, Store, StoreOptions};
 
 const LOG: LogId = LogId { topic: TopicId([5; 16]), partition: 3 };
 const ELECTION: &str = "quorum-state";

@@ -1,14 +1,14 @@
 //! Small rounds whose syncs run at the same time, and end in any order.
 
-use quipu_core::disk::Disk;
-use quipu_core::storage::early_sync::EarlySync;
-use quipu_core::storage::error::LogDirFailure;
-use quipu_core::storage::kept;
-use quipu_core::storage::ops::TailKind;
-use quipu_core::storage::round_pipeline::{NextRound, RoundPipeline, RoundSync};
-use quipu_core::storage::sync_depth::MOST_SYNCS;
-use quipu_core::storage::written_round::{SyncedRound, WrittenRound};
 use quipu_sim::batch::read_all;
+use quipu_storage::disk::Disk;
+use quipu_storage::early_sync::EarlySync;
+use quipu_storage::error::LogDirFailure;
+use quipu_storage::kept;
+use quipu_storage::ops::TailKind;
+use quipu_storage::round_pipeline::{NextRound, RoundPipeline, RoundSync};
+use quipu_storage::sync_depth::MOST_SYNCS;
+use quipu_storage::written_round::{SyncedRound, WrittenRound};
 
 use super::*;
 

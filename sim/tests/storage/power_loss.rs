@@ -2,16 +2,17 @@
 //! there, and nothing else.
 
 use bytes::Bytes;
-use quipu_core::ids::LogRange;
-use quipu_core::ids::{LeaderEpoch, LogId, Offset, ProducerId, TopicId, WriteSequence};
-use quipu_core::producer_state::ProducerTable;
-use quipu_core::record::{Batch, BatchBuilder};
-use quipu_core::storage::early_sync::EarlySync;
-use quipu_core::storage::ops::{EpochStart, Recovered, RecoveredLog, StoreOp};
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
-use quipu_core::time::Timestamp;
+use quipu_protocol::ids::{
+    LeaderEpoch, LogId, LogRange, Offset, ProducerId, TopicId, WriteSequence,
+};
+use quipu_protocol::producer_state::ProducerTable;
+use quipu_protocol::record::{Batch, BatchBuilder};
+use quipu_protocol::time::Timestamp;
 use quipu_sim::disk::SimDisk;
 use quipu_sim::rng::Rng;
+use quipu_storage::early_sync::EarlySync;
+use quipu_storage::ops::{EpochStart, Recovered, RecoveredLog, StoreOp};
+use quipu_storage::{FreshIdentity, Store, StoreOptions};
 
 use super::transactions;
 

@@ -1,6 +1,6 @@
 //! A raised base offset in a compacted log, which looks like a gap and has no checksum.
 
-use quipu_core::disk::Disk;
+use quipu_storage::disk::Disk;
 
 use super::*;
 

@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use quipu_core::disk::{Disk, DiskResult};
+use quipu_storage::disk::{Disk, DiskResult};
 
 use super::*;
 

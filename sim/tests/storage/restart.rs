@@ -1,9 +1,9 @@
 //! A log that is restarted at another offset: with a power loss after each disk operation, without
 //! free space, and while it is read.
 
-use quipu_core::ids::ProducerId;
-use quipu_core::producer_state::ProducerTable;
-use quipu_core::storage::ops::EpochStart;
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::producer_state::ProducerTable;
+use quipu_storage::ops::EpochStart;
 
 use super::*;
 

@@ -1,8 +1,8 @@
 //! Damage below the recovery point: a restart remembers it, and `--salvage` truncates the log
 //! there.
 
-use quipu_core::disk::Disk;
-use quipu_core::storage::ops::TailKind;
+use quipu_storage::disk::Disk;
+use quipu_storage::ops::TailKind;
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! Sealing a segment, stopped in the middle: what follows the segment, and the truncation of the
 //! zeros that earlier releases wrote after its batches.
 
-use quipu_core::disk::Disk;
+use quipu_storage::disk::Disk;
 
 use super::*;
 

@@ -38,7 +38,7 @@ fn truncated_and_zeroed_batches_are_missed() {
 fn log_without_files_is_missed() {
     let disk = SimDisk::new(1);
     filled(&disk, 5);
-    quipu_core::disk::Disk::remove(&disk, FIRST).expect("the segment");
+    quipu_storage::disk::Disk::remove(&disk, FIRST).expect("the segment");
 
     assert_eq!(lost_end(&disk), Some(5));
 }

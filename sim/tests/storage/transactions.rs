@@ -1,10 +1,10 @@
 //! Transactions on disk: whatever happened to a log, its open and aborted transactions are those of
 //! its batches.
 
-use quipu_core::disk::Disk;
-use quipu_core::ids::ProducerId;
-use quipu_core::producer_state::ProducerTable;
-use quipu_core::record::control::{AbortedTransaction, Ends, Marker, Outcome};
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::producer_state::ProducerTable;
+use quipu_protocol::record::control::{AbortedTransaction, Ends, Marker, Outcome};
+use quipu_storage::disk::Disk;
 
 use super::*;
 

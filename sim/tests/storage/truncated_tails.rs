@@ -1,7 +1,7 @@
 //! What is kept of truncated bytes, and of the crash before a start.
 
-use quipu_core::disk::Disk;
-use quipu_core::storage::ops::{TailKind, TruncatedTail};
+use quipu_storage::disk::Disk;
+use quipu_storage::ops::{TailKind, TruncatedTail};
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! Appends that are written while earlier ones are synced: a power loss keeps whatever was synced,
 //! and nothing but the beginning of the rest.
 
-use quipu_core::storage::written_round::WrittenRound;
+use quipu_storage::written_round::WrittenRound;
 
 use super::*;
 

@@ -12,13 +12,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use quipu_core::record::BatchBuilder;
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::metadata::{
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse,
 };
-use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use crate::kafka::{Admin, now_ms, unique};
 use crate::line::Line;

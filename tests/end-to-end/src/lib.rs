@@ -32,4 +32,4 @@ pub mod test_topic;
 pub mod upgrade;
 pub mod view;
 
-pub use quipu_launcher::addresses;
+use quipu_launcher::addresses;

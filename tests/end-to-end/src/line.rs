@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quipu_core::wire::{self, Out, Request, RequestHeader, Response};
+use quipu_protocol::wire::{self, Out, Request, RequestHeader, Response};
 
 /// A connection to a broker.
 #[derive(Debug)]

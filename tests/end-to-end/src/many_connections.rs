@@ -4,14 +4,17 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quipu_core::record::BatchBuilder;
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use quipu_core::wire::{self, ApiKey, ErrorCode, Out, RequestHeader, Response};
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::{self, ApiKey, ErrorCode, Out, RequestHeader, Response};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;

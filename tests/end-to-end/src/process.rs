@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-pub use quipu_launcher::process::Process;
+use quipu_launcher::process::Process;
 
 /// Returns the command of the binary under test, without arguments.
 pub fn quipu() -> Command {

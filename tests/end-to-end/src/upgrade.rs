@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use quipu_core::cluster::features::FeatureLevel;
+use quipu_metadata::cluster::features::FeatureLevel;
 use rdkafka::Offset;
 
 use crate::cluster::BROKERS;

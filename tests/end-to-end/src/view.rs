@@ -6,13 +6,13 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quipu_core::cluster::features::FeatureLevel;
-use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
-use quipu_core::wire::messages::describe_quorum::{
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::wire::messages::api_versions::ApiVersionsRequest;
+use quipu_protocol::wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartition, DescribeQuorumRequestTopic,
 };
-use quipu_core::wire::messages::metadata::{MetadataRequest, MetadataResponse};
-use quipu_core::wire::{Request, Response};
+use quipu_protocol::wire::messages::metadata::{MetadataRequest, MetadataResponse};
+use quipu_protocol::wire::{Request, Response};
 
 use crate::line::Line;
 

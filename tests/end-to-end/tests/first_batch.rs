@@ -3,15 +3,17 @@
 
 use std::time::Duration;
 
-use quipu_core::ids::ProducerId;
-use quipu_core::record::BatchBuilder;
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::init_producer_id::InitProducerIdRequest;
-use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use quipu_core::wire::{ErrorCode, Response};
 use quipu_end_to_end::kafka::{Admin, PATIENCE, now_ms, until};
 use quipu_end_to_end::line::Line;
 use quipu_end_to_end::manual_cluster::ManualCluster;
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::init_producer_id::InitProducerIdRequest;
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::{ErrorCode, Response};
 
 const TOPIC: &str = "orders";
 /// Longer than a leader remembers the refusal of any other batch.

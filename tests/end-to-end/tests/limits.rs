@@ -6,21 +6,24 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quipu_core::wire::messages::alter_client_quotas as quotas;
-use quipu_core::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use quipu_core::wire::messages::describe_client_quotas::EntityData;
-use quipu_core::wire::messages::describe_configs::{
+use quipu_end_to_end::manual_cluster::ManualCluster;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::describe_client_quotas::EntityData;
+use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource,
 };
-use quipu_core::wire::messages::describe_groups::DescribeGroupsRequest;
-use quipu_core::wire::messages::find_coordinator::FindCoordinatorRequest;
-use quipu_core::wire::messages::incremental_alter_configs as alter;
-use quipu_core::wire::messages::list_transactions::ListTransactionsRequest;
-use quipu_core::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use quipu_core::wire::resource_type::{CLIENT_METRICS, GROUP};
-use quipu_core::wire::{self, ErrorCode, Out, Request, RequestHeader, Response};
-use quipu_end_to_end::manual_cluster::ManualCluster;
+use quipu_protocol::wire::messages::describe_groups::DescribeGroupsRequest;
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::list_transactions::ListTransactionsRequest;
+use quipu_protocol::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::messages::{
+    alter_client_quotas as quotas, incremental_alter_configs as alter,
+};
+use quipu_protocol::wire::resource_type::{CLIENT_METRICS, GROUP};
+use quipu_protocol::wire::{self, ErrorCode, Out, Request, RequestHeader, Response};
 
 const THREE: [i32; 3] = [1, 2, 3];
 const MEMORY_BYTES: u64 = 512 << 20;

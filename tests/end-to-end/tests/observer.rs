@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_end_to_end::addresses;
 use quipu_end_to_end::kafka::{PATIENCE, Record, config, read, send_all, unique, until};
 use quipu_end_to_end::server::Server;
+use quipu_launcher::addresses;
 use rdkafka::Offset;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;

@@ -3,14 +3,16 @@
 
 use std::time::Duration;
 
-use quipu_core::ids::{LeaderEpoch, Offset, ProducerId};
-use quipu_core::record::{Batch, BatchHeader, Codec};
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use quipu_core::wire::{ErrorCode, Response};
 use quipu_end_to_end::kafka::{Admin, now_ms};
 use quipu_end_to_end::line::Line;
 use quipu_end_to_end::server::Server;
+use quipu_protocol::ids::{LeaderEpoch, Offset, ProducerId};
+use quipu_protocol::record::{Batch, BatchHeader, Codec};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::{ErrorCode, Response};
 
 const CLIENTS: usize = 12;
 const PATIENCE: Duration = Duration::from_secs(120);

@@ -6,25 +6,26 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
+use quipu_base::caller::{Caller, Client};
+use quipu_base::config::{BrokerConfig, Settings};
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Client, Effect, Input};
-use quipu_core::config::{BrokerConfig, Settings};
-use quipu_core::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use quipu_core::exchange::replies::Replies;
-use quipu_core::exchange::request_decoding;
-use quipu_core::exchange::request_decoding::Entry;
-use quipu_core::ids::{ConnId, LaneId, WriteSequence};
-use quipu_core::record::BatchBuilder;
-use quipu_core::record::check::Rules;
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
-use quipu_core::time::{Instant, Now, Timestamp};
-use quipu_core::wire;
-use quipu_core::wire::frame::{RequestHeader, encode_request};
-use quipu_core::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use quipu_core::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use quipu_core::wire::{ApiKey, Out, Request};
+use quipu_core::exchange::request_decoding::{self, Entry};
+use quipu_protocol::ids::{ConnId, LaneId, WriteSequence};
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::record::check::Rules;
+use quipu_protocol::time::{Instant, Now, Timestamp};
+use quipu_protocol::wire::frame::{RequestHeader, encode_request};
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::{self, ApiKey, Out, Request};
+use quipu_step::interface::{Effect, Input};
+use quipu_storage::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
+use quipu_storage::ops::StoreOp;
+use quipu_storage::{FreshIdentity, Store, StoreOptions};
 
 const USAGE: &str = "usage: request_cost produce|fetch RECORD_BYTES RECORDS REQUESTS";
 const NOW: Now = Now { mono: Instant(1_000_000), wall: Timestamp(1_800_000_000_000) };

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use quipu_core::config::BrokerConfig;
-use quipu_core::wire::messages::delete_records::{
+use quipu_base::config::BrokerConfig;
+use quipu_protocol::wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
-use quipu_core::wire::{ErrorCode, Records, Response};
+use quipu_protocol::wire::{ErrorCode, Records, Response};
 
 use crate::client::{self, Client};
 use crate::server::Server;

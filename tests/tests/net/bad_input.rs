@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::Duration;
 
-use quipu_core::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
 
 use crate::client::{self, Client};
 use crate::server::Server;

@@ -3,17 +3,19 @@
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use quipu_core::record::{BatchBuilder, Codec};
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::metadata::MetadataRequest;
-use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use quipu_protocol::record::{BatchBuilder, Codec};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::resource_type;
 
 use crate::client::{self, Client};
 use crate::server::Server;
-use quipu_core::wire::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
-use quipu_core::wire::resource_type;
 
 const MIB: usize = 1 << 20;
 

@@ -6,14 +6,14 @@ use std::io::Read;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use quipu_core::broker::startup_checks::StartOptions;
-use quipu_core::config::{BrokerConfig, Settings};
-use quipu_core::ids::{BrokerId, LeaderEpoch};
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
-use quipu_core::time::Timestamp;
+use quipu_base::config::{BrokerConfig, Settings};
 use quipu_launcher::addresses;
+use quipu_membership::StartOptions;
 use quipu_net::{CannotListen, Limits, ListenerOptions, Node, NodeOptions, Phase};
+use quipu_protocol::ids::{BrokerId, LeaderEpoch};
+use quipu_protocol::time::Timestamp;
 use quipu_sim::disk::SimDisk;
+use quipu_storage::{FreshIdentity, Store, StoreOptions};
 
 use super::peer::{self, PATIENCE, me};
 

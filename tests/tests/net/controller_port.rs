@@ -1,11 +1,11 @@
 //! Kafka's tools with `--bootstrap-controller`: they get an error that they do not retry.
 
-use quipu_core::peer::kafka_clients::MAX_REQUESTS;
-use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
-use quipu_core::wire::messages::describe_cluster::DescribeClusterRequest;
-use quipu_core::wire::messages::sasl_authenticate::SaslAuthenticateRequest;
-use quipu_core::wire::messages::sasl_handshake::SaslHandshakeRequest;
-use quipu_core::wire::{ApiKey, ErrorCode, Response};
+use quipu_protocol::wire::messages::api_versions::ApiVersionsRequest;
+use quipu_protocol::wire::messages::describe_cluster::DescribeClusterRequest;
+use quipu_protocol::wire::messages::sasl_authenticate::SaslAuthenticateRequest;
+use quipu_protocol::wire::messages::sasl_handshake::SaslHandshakeRequest;
+use quipu_protocol::wire::{ApiKey, ErrorCode, Response};
+use quipu_step::peer::kafka_clients::MAX_REQUESTS;
 
 use super::peer::Broker;
 use crate::client::Client;

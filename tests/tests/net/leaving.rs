@@ -1,6 +1,6 @@
 //! Requests whose client disconnects, or whose broker stops, before the response.
 
-use quipu_core::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
 
 use crate::client::{self, Client};
 use crate::server::Server;

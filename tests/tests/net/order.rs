@@ -2,12 +2,12 @@
 
 use std::io::Write;
 
-use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
-use quipu_core::wire::messages::list_offsets::{
+use quipu_protocol::wire::messages::api_versions::ApiVersionsRequest;
+use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use quipu_core::wire::messages::metadata::MetadataRequest;
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use crate::client::{self, Client};
 use crate::server::Server;

@@ -8,15 +8,15 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quipu_core::ids::{BrokerId, LeaderEpoch, Offset};
-use quipu_core::peer::frame;
-use quipu_core::peer::handshake::{Me, Reception};
-use quipu_core::peer::message::PeerMessage;
-use quipu_core::peer::stream_prefix::FRONT;
-use quipu_core::quorum::messages::{Body, Message, QuorumAnswer};
-use quipu_core::record::{Batch, BatchBuilder};
-use quipu_core::time::Timestamp;
+use quipu_metadata::quorum::messages::{Body, Message, QuorumAnswer};
 use quipu_net::peer::{LinkStatus, PeerCounts, PeerEvent, PeerLimits, PeerOptions, Peers};
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, Offset};
+use quipu_protocol::record::{Batch, BatchBuilder};
+use quipu_protocol::time::Timestamp;
+use quipu_step::peer::frame;
+use quipu_step::peer::handshake::{Me, Reception};
+use quipu_step::peer::message::PeerMessage;
+use quipu_step::peer::stream_prefix::FRONT;
 
 /// The timeout for everything that a test waits for, on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);

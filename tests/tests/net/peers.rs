@@ -4,15 +4,15 @@ use std::io::Read;
 use std::net::TcpListener;
 use std::time::Duration;
 
-use quipu_core::ids::{BrokerId, LeaderEpoch, LogId, Offset};
-use quipu_core::peer::handshake::{Hello, Me, READS, Reception};
-use quipu_core::peer::message::{Carried, Channel, PeerMessage};
-use quipu_core::quorum::messages::{Body, QuorumAnswer};
-use quipu_core::record::Batch;
-use quipu_core::replica::messages::{FetchResult, Incarnation, PartitionAnswer, ReplicaAnswer};
-use quipu_core::wire::messages::metadata::MetadataRequest;
 use quipu_launcher::addresses;
+use quipu_log::replica::messages::{FetchResult, Incarnation, PartitionAnswer, ReplicaAnswer};
+use quipu_metadata::quorum::messages::{Body, QuorumAnswer};
 use quipu_net::peer::PeerLimits;
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
+use quipu_protocol::record::Batch;
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
+use quipu_step::peer::handshake::{Hello, Me, READS, Reception};
+use quipu_step::peer::message::{Carried, Channel, PeerMessage};
 
 use super::peer::{
     Broker, PATIENCE, Stranger, batch, bytes, introduce, me, number, numbered, records,

@@ -3,11 +3,11 @@
 use std::io::Write;
 use std::time::Duration;
 
-use quipu_core::wire::messages::alter_client_quotas::{
+use quipu_protocol::wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, QuotaChange, QuotaOp,
 };
-use quipu_core::wire::messages::describe_client_quotas::EntityData;
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::wire::messages::describe_client_quotas::EntityData;
+use quipu_protocol::wire::{ErrorCode, Response};
 
 use crate::client::{self, Client};
 use crate::server::Server;

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::thread::sleep;
 use std::time::Duration;
 
-use quipu_core::config::BrokerConfig;
+use quipu_base::config::BrokerConfig;
 use quipu_sim::disk::SimDisk;
 
 use crate::client::{self, Client};

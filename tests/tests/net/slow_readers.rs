@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quipu_core::config::BrokerConfig;
-use quipu_core::wire::messages::fetch::FetchRequest;
-use quipu_core::wire::{Records, Response};
+use quipu_base::config::BrokerConfig;
+use quipu_protocol::wire::messages::fetch::FetchRequest;
+use quipu_protocol::wire::{Records, Response};
 
 use crate::client::{self, Client};
 use crate::server::Server;

@@ -1,10 +1,10 @@
 //! Topics with invalid names, configs, or numbers of partitions and replicas.
 
-use quipu_core::wire::messages::create_topics::{
+use quipu_protocol::wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatableTopicResult,
     CreateTopicsRequest,
 };
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::wire::{ErrorCode, Response};
 
 use super::TestBroker;
 use crate::client::Client;

@@ -1,11 +1,13 @@
 //! Record batches whose headers or contents are not what they claim.
 
 use bytes::Bytes;
-use quipu_core::ids::ProducerId;
-use quipu_core::record::{Batch, BatchBuilder, Codec};
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::{Batch, BatchBuilder, Codec};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::produce::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use quipu_protocol::wire::{ErrorCode, Response};
 
 use super::TestBroker;
 
@@ -57,7 +59,7 @@ fn changed(batch: &Batch, at: usize, bytes: &[u8], sealed: bool) -> Vec<u8> {
     let mut all = batch.to_bytes().to_vec();
     all[at..at + bytes.len()].copy_from_slice(bytes);
     if sealed {
-        let crc = quipu_core::record::batch::crc32c(&all[21..]);
+        let crc = quipu_protocol::record::batch::crc32c(&all[21..]);
         all[17..21].copy_from_slice(&crc.to_be_bytes());
     }
     all

@@ -3,8 +3,8 @@
 use std::io::Write;
 use std::time::Duration;
 
-use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
-use quipu_core::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::messages::api_versions::ApiVersionsRequest;
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
 
 use super::{TestBroker, framed, header};
 use crate::server::Server;

@@ -4,20 +4,20 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quipu_core::config::{BrokerConfig, Settings};
-use quipu_core::wire::messages::delete_records::{
+use quipu_base::config::{BrokerConfig, Settings};
+use quipu_protocol::wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
-use quipu_core::wire::messages::fetch::{FetchPartition, FetchTopic};
-use quipu_core::wire::messages::find_coordinator::FindCoordinatorRequest;
-use quipu_core::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
-use quipu_core::wire::messages::list_offsets::{
+use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchTopic};
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use quipu_core::wire::messages::offset_commit::{
+use quipu_protocol::wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::wire::{ErrorCode, Response};
 
 use super::{TestBroker, framed, header};
 use crate::client::{self, Client};
@@ -45,7 +45,7 @@ fn attack_16_fetches_of_everything() {
     };
     let Response::Fetch(told) = attacker.call(fetch_of(many), 11) else { panic!("another answer") };
     let unknown = |p: &_| -> bool {
-        let p: &quipu_core::wire::messages::fetch::PartitionData = p;
+        let p: &quipu_protocol::wire::messages::fetch::PartitionData = p;
         p.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     };
     assert!(told.responses[0].partitions[1..].iter().all(unknown));
@@ -61,7 +61,7 @@ fn attack_16_fetches_of_everything() {
     broker.serves_on("greed");
 }
 
-fn fetch_of(topic: FetchTopic) -> quipu_core::wire::messages::fetch::FetchRequest {
+fn fetch_of(topic: FetchTopic) -> quipu_protocol::wire::messages::fetch::FetchRequest {
     let mut fetch = client::fetch("t", 0, 0);
     fetch.topics = vec![topic];
     fetch

@@ -5,10 +5,11 @@ mod filler;
 mod oracle;
 
 use bytes::Bytes;
-use quipu_core::wire::fault::Fault;
-use quipu_core::wire::messages::delete_topics::DeleteTopicsRequest;
-use quipu_core::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
-use quipu_core::wire::{
+use filler::Filler;
+use quipu_protocol::wire::fault::Fault;
+use quipu_protocol::wire::messages::delete_topics::DeleteTopicsRequest;
+use quipu_protocol::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
+use quipu_protocol::wire::{
     ApiKey, Out, Request, RequestHeader, Response, WireError, decode_request, decode_response,
     encode_request, encode_response,
 };
@@ -16,8 +17,6 @@ use quipu_sim::attacks::shape::fields;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::SplitMix64;
-
-use filler::Filler;
 
 const ROUNDS: u64 = 30;
 const CORRELATION: i32 = -559_038_737;

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{
     ResponseHeader, ResponseKind,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, Message, StrBytes};
-use quipu_core::wire::ApiKey;
+use quipu_protocol::wire::ApiKey;
 
 fn their_key(key: ApiKey) -> TheirKey {
     TheirKey::try_from(key.number()).unwrap()

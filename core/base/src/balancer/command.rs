@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use crate::ids::BrokerId;
+use quipu_protocol::ids::BrokerId;
 
 /// The name of that config.
 pub const COMMAND: &str = "quipu.balancer.command";

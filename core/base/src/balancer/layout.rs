@@ -4,11 +4,12 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_protocol::ids::{BrokerId, LogId};
+
 use crate::balancer::plan::{
     Assignment, DiskUsage, PlannedBroker, PlannedMove, Standing, Tolerances, Totals,
 };
 use crate::balancer::reasons::Reason;
-use crate::ids::{BrokerId, LogId};
 
 #[derive(Debug)]
 pub(super) struct Layout {

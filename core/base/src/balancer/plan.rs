@@ -1,9 +1,9 @@
 //! The inputs of the planner, and its result.
 
+use quipu_protocol::ids::{BrokerId, LogId};
 use serde::{Deserialize, Serialize};
 
 use crate::balancer::reasons::Reason;
-use crate::ids::{BrokerId, LogId};
 
 /// A broker, as the planner sees it.
 #[derive(Clone, Debug)]

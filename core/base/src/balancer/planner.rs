@@ -6,6 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_protocol::ids::{BrokerId, LogId};
+
 use crate::balancer::bytes::{self, Exchanges};
 use crate::balancer::layout::{Layout, Scope};
 use crate::balancer::plan::{
@@ -14,7 +16,6 @@ use crate::balancer::plan::{
 use crate::balancer::reasons::Reason;
 use crate::balancer::replica_counts::{self, Averages, Strictness};
 use crate::balancer::{disks, evacuation, leaders};
-use crate::ids::{BrokerId, LogId};
 
 /// The most sweeps for one goal. What is left after them is in the next plan.
 const SWEEPS: usize = 16;

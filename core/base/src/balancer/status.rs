@@ -5,12 +5,12 @@
 //! Base64.
 
 use base64ct::{Base64, Encoding};
+use quipu_protocol::ids::BrokerId;
 use serde::{Deserialize, Serialize};
 
 use crate::balancer::plan::{DiskUsage, Totals};
 use crate::balancer::reasons::{Exclusion, Reason};
 use crate::config::balancer::BalancerMode;
-use crate::ids::BrokerId;
 
 /// The name of that config.
 pub const STATUS: &str = "quipu.balancer.status";

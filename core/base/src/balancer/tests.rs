@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
+use quipu_protocol::ids::{BrokerId, LogId, TopicId};
 use quipu_protocol::mix::mix;
 
 use crate::balancer::command::BalancerCommand;
@@ -11,7 +12,6 @@ use crate::balancer::plan::{
 };
 use crate::balancer::planner::Planner;
 use crate::balancer::reasons::Reason;
-use crate::ids::{BrokerId, LogId, TopicId};
 
 const MB: u64 = 1_000_000;
 const TOLERANCES: Tolerances = Tolerances { disk_percent: 80, bytes: MB, is_exact: false };

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::record::Codec;
+
 use super::cleaner::CleanerConfig;
 use super::cluster::ClusterConfig;
 use super::group_protocols::{ConsumerConfig, ShareConfig, check_protocols};
@@ -15,8 +18,6 @@ use super::topic::{TopicConfig, Validation};
 use super::transactions::TransactionSettings;
 use super::value_validation::words;
 use crate::config::disks::DiskConfig;
-use crate::ids::BrokerId;
-use crate::record::Codec;
 
 /// The config with the time at which the cluster last began on a backup.
 pub const RESTORED_AT: &str = "quipu.restored.at.ms";

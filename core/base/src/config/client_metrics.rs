@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use quipu_protocol::quoted::quoted;
+
 use super::alter::AlterOp;
 use super::definition::Kind;
 use super::list::words;
 use crate::pattern::Pattern;
-use crate::quoted::quoted;
 
 /// The configs that are set for each subscription, by its name.
 pub type SubscriptionConfigs = BTreeMap<String, BTreeMap<String, String>>;

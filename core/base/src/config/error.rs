@@ -1,8 +1,9 @@
 //! The reasons why a config or its value is refused, in Kafka's words where clients know them.
 
+use quipu_protocol::quoted::quoted;
+
 use super::definition::Valid;
 use super::nearest::UnknownName;
-use crate::quoted::quoted;
 
 /// The reason why a config cannot be set.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

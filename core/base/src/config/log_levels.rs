@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use quipu_protocol::quoted::quoted;
+
 use super::alter::AlterOp;
-use crate::quoted::quoted;
 
 /// The logger whose level applies where no other one has a level.
 pub const ROOT: &str = "root";

@@ -51,21 +51,3 @@ pub use throttled_replicas::ThrottledReplicas;
 pub use topic::{TopicConfig, TopicOverrides, Validation, validate_topic};
 pub use topic_overrides::{validate_overrides, validate_tiering_change};
 pub use transactions::TransactionSettings;
-
-/// The former name of [`value_validation`].
-#[deprecated(note = "renamed to `value_validation`")]
-pub mod value {
-    pub use super::value_validation::*;
-}
-
-/// The former name of [`group_protocols`].
-#[deprecated(note = "renamed to `group_protocols`")]
-pub mod consumer_groups {
-    pub use super::group_protocols::*;
-}
-
-/// The former name of [`throttled_replicas`].
-#[deprecated(note = "renamed to `throttled_replicas`")]
-pub mod throttle {
-    pub use super::throttled_replicas::*;
-}

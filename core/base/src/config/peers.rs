@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use quipu_protocol::ids::BrokerId;
+
 use super::settings::Settings;
 use super::value_validation::words;
-use crate::ids::BrokerId;
 
 const ADVERTISED: &str = "quipu.peer.advertised";
 const LISTEN: &str = "quipu.peer.listen";

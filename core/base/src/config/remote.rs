@@ -1,8 +1,9 @@
 //! The configs of tiered storage and of the copies for a restore.
 
+use quipu_protocol::time::Timestamp;
+
 use crate::config::error::ConfigError;
 use crate::config::settings::Settings;
-use crate::time::Timestamp;
 
 /// The name of the config with the store's URL.
 pub const REMOTE_URL: &str = "quipu.remote.storage.url";

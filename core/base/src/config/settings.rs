@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quipu_protocol::quoted::quoted;
+
 use super::broker_table::{broker_configs, broker_def, find_exact};
 use super::definition::{ConfigDef, ConfigEffect};
 use super::error::{ConfigError, NotDynamic};
@@ -11,7 +13,6 @@ use super::listener_security::{
 };
 use super::nearest::UnknownName;
 use super::value_validation::{boolean, validate};
-use crate::quoted::quoted;
 
 /// The source of a value (Kafka: `DescribeConfigsResponse.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

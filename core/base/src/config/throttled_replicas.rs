@@ -1,7 +1,8 @@
 //! The throttled replicas of a topic, as listed in its configs (KIP-73).
 
+use quipu_protocol::ids::BrokerId;
+
 use super::list::words;
-use crate::ids::BrokerId;
 
 /// The replicas whose replication is throttled: `leader.replication.throttled.replicas` or
 /// `follower.replication.throttled.replicas`.
@@ -46,8 +47,9 @@ fn replica(word: &str) -> Option<(i32, BrokerId)> {
 
 #[cfg(test)]
 mod tests {
+    use quipu_protocol::ids::BrokerId;
+
     use super::ThrottledReplicas;
-    use crate::ids::BrokerId;
 
     #[test]
     fn a_list_names_replicas_and_a_star_all_of_them() {

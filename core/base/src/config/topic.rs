@@ -3,6 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use quipu_protocol::record::check::{
+    CompressionType, DEFAULT_MAX_RECORD_BYTES, TimestampType, TopicRules,
+};
+
 use super::definition::ConfigDef;
 use super::error::ConfigError;
 use super::nearest::UnknownName;
@@ -11,8 +15,6 @@ use super::settings::Settings;
 use super::throttled_replicas::ThrottledReplicas;
 use super::topic_table::{TOPIC_CONFIGS, topic_def};
 use super::value_validation::{boolean, validate, words};
-use crate::record::check::DEFAULT_MAX_RECORD_BYTES;
-use crate::record::check::{CompressionType, TimestampType, TopicRules};
 
 /// How thoroughly batches are checked before they are appended (`quipu.validate.records`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -286,9 +288,10 @@ pub(super) fn known(name: &str) -> Result<&'static ConfigDef, ConfigError> {
 
 #[cfg(test)]
 mod tests {
+    use quipu_protocol::record::check::{CompressionType, TimestampType, TopicRules};
+
     use super::{KAFKAS, TopicConfig, TopicOverrides, validate_topic};
     use crate::config::{BrokerConfig, Settings, Validation, validate_overrides};
-    use crate::record::check::{CompressionType, TimestampType, TopicRules};
 
     fn overrides(pairs: &[(&str, &str)]) -> TopicOverrides {
         pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()

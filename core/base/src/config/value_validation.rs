@@ -3,8 +3,9 @@
 use super::definition::{ConfigDef, Kind, Valid};
 use super::error::{ConfigError, ValueError};
 pub use super::list::words;
+use quipu_protocol::quoted::quoted;
+
 use super::throttled_replicas::ThrottledReplicas;
-use crate::quoted::quoted;
 
 /// Parses a boolean as Kafka does: `true` or `false` in any case.
 pub fn boolean(value: &str) -> Option<bool> {

@@ -3,16 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::health::problem::Problem;
-use crate::topic_names::GROUP_OFFSETS;
-use crate::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
 use crate::health::code::Code;
 use crate::health::finding::{Finding, finding, partitions};
-use crate::health::observations::BrokerView;
-use crate::health::observations::Observations;
+use crate::health::observations::{BrokerView, Observations};
+use crate::health::problem::Problem;
 use crate::health::status::BrokerStatus;
 use crate::text::{counted, list};
+use crate::topic_names::GROUP_OFFSETS;
 
 /// Describes a metadata quorum without a leader.
 pub(super) fn of_lost_quorum(view: &Observations, none: &str) -> Finding {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
+use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
 use crate::health::code::Code;
 use crate::health::finding::{Finding, finding, partitions};

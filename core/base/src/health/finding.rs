@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::health::code::{Code, Severity};
-use crate::wire::messages::metadata::{
+use quipu_protocol::wire::messages::metadata::{
     MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
 };
+
+use crate::health::code::{Code, Severity};
 
 /// The config for the number of in-sync replicas that a write with acks=all requires.
 pub const MIN_INSYNC: &str = "min.insync.replicas";

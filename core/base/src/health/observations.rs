@@ -3,10 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use quipu_protocol::wire::messages::describe_quorum::{
+    DescribeQuorumResponsePartition, ReplicaState,
+};
+
 use crate::health::problem::Problem;
 use crate::health::status::BrokerStatus;
 use crate::text::host_and_port;
-use crate::wire::messages::describe_quorum::{DescribeQuorumResponsePartition, ReplicaState};
 
 /// The brokers and the quorum of a cluster.
 #[derive(Clone, Debug)]

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::health::problem::Problem;
-use crate::wire::messages::metadata::{
+use quipu_protocol::wire::messages::metadata::{
     MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
 };
 
 use crate::health::code::Code;
 use crate::health::finding::{Expectations, Finding, MIN_INSYNC, finding, partitions};
 use crate::health::observations::Observations;
+use crate::health::problem::Problem;
 use crate::text::{counted, list, named};
 
 /// Finds the problems of a topic's partitions. Partitions with the same problem share a finding.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+
 use crate::health::code::Code;
 use crate::health::finding::{Finding, partitions};
 use crate::health::observations::Observations;
 use crate::health::problem::{NamedPartition, Problem};
 use crate::text::counted;
-use crate::wire::messages::metadata::MetadataResponse;
 
 /// The partitions of a cluster, and how many of them fail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+
 use crate::health::code::Code;
 use crate::health::finding::{Expectations, Finding, finding};
 use crate::health::observations::{Observations, QuorumState};
@@ -10,7 +12,6 @@ use crate::health::{
     brokers, causes, damage, denials, partitions, reported_problems, voter_lists, voters,
 };
 use crate::text::counted;
-use crate::wire::messages::metadata::MetadataResponse;
 
 /// All findings about a cluster.
 #[derive(Debug)]

@@ -1,10 +1,11 @@
 //! Finds the voters of the metadata quorum that do not keep up with its leader.
 
+use quipu_protocol::wire::messages::describe_quorum::ReplicaState;
+
 use crate::health::code::Code;
 use crate::health::finding::{Finding, finding};
 use crate::health::observations::QuorumView;
 use crate::text::counted;
-use crate::wire::messages::describe_quorum::ReplicaState;
 
 /// A voter that has not fetched for this long, or has not caught up with the leader for this long,
 /// is a problem. Followers of Quipu and of Kafka fetch at least every half second to a second.

@@ -1,6 +1,7 @@
 //! The reasons why a SASL login fails. They are for the log: a client learns only that it failed.
 
-use crate::quoted::quoted;
+use quipu_protocol::quoted::quoted;
+
 use crate::security::scram::Scram;
 
 /// An error of a [`Realm`](super::mechanisms::Realm). Each implementation has its own type.

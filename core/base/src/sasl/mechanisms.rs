@@ -4,12 +4,12 @@
 use std::fmt::Debug;
 
 use base64ct::{Base64, Encoding};
+use quipu_protocol::quoted::quoted;
+use quipu_protocol::time::Timestamp;
 
-use crate::quoted::quoted;
 use crate::sasl::error::{LoginError, RealmError};
 use crate::security::scram::{Credential, Scram};
 use crate::security::state::{ScramName, ScramSecret};
-use crate::time::Timestamp;
 
 /// A SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,16 +1,16 @@
 //! What a client can reach with and without a password.
 
 use base64ct::{Base64, Encoding};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::api_versions::ApiVersionsRequest;
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::messages::sasl_authenticate::SaslAuthenticateRequest;
+use quipu_protocol::wire::messages::sasl_handshake::SaslHandshakeRequest;
+use quipu_protocol::wire::{Out, RequestHeader};
 
 use super::*;
 use crate::security::scram::{Credential, Scram};
 use crate::security::state::{ScramName, ScramSecret};
-use crate::time::Timestamp;
-use crate::wire::messages::api_versions::ApiVersionsRequest;
-use crate::wire::messages::metadata::MetadataRequest;
-use crate::wire::messages::sasl_authenticate::SaslAuthenticateRequest;
-use crate::wire::messages::sasl_handshake::SaslHandshakeRequest;
-use crate::wire::{Out, RequestHeader};
 
 const PLAIN: &str = "PLAIN";
 const SCRAM: Scram = Scram::Sha256;

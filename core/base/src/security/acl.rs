@@ -2,12 +2,12 @@
 
 use std::fmt;
 
+use quipu_protocol::quoted::quoted;
+use quipu_protocol::wire::messages::create_acls::AclCreation;
+use quipu_protocol::wire::messages::delete_acls::DeleteAclsFilter;
 use serde::{Deserialize, Serialize};
 
-use crate::quoted::quoted;
 use crate::security::host;
-use crate::wire::messages::create_acls::AclCreation;
-use crate::wire::messages::delete_acls::DeleteAclsFilter;
 
 /// The name of the only resource of the type `Cluster`.
 pub const CLUSTER: &str = "kafka-cluster";

@@ -10,9 +10,3 @@ pub mod quotas;
 pub mod scram;
 pub mod state;
 pub mod tokens;
-
-/// The former name of [`quota_throttle_time`].
-#[deprecated(note = "renamed to `quota_throttle_time`")]
-pub mod throttles {
-    pub use super::quota_throttle_time::*;
-}

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu_protocol::time::Instant;
+
 use crate::caller::Client;
 use crate::security::quotas::{self, Entity, Name, QuotaType, Quotas, Rate};
-use crate::time::Instant;
 
 /// The most buckets. Clients choose their ids, so further ids of a user, and further addresses,
 /// share one.

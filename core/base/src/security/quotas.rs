@@ -1,12 +1,11 @@
 //! The client quotas that are set, and which of them applies to a client (KIP-546).
 
+use core::net::IpAddr;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use core::net::IpAddr;
+use quipu_protocol::quoted::quoted;
 use serde::{Deserialize, Serialize};
-
-use crate::quoted::quoted;
 
 /// The types of entities, in the order of [`Entity`].
 pub const ENTITY_TYPES: [&str; 3] = ["user", "client-id", "ip"];

@@ -5,17 +5,17 @@ use std::fmt;
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
+use quipu_protocol::quoted::quoted;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::ErrorCode;
 use serde::{Deserialize, Serialize};
 
 use crate::config::security::SecurityConfig;
-use crate::quoted::quoted;
 use crate::security::acl::Acl;
 use crate::security::acl_index::Acls;
 use crate::security::quotas::{Entity, QuotaType, Quotas, Rate};
 use crate::security::scram::{Credential, Scram};
 use crate::security::tokens::{self, Token};
-use crate::time::Timestamp;
-use crate::wire::ErrorCode;
 
 /// The most ACLs, credentials or quotas that one request changes.
 const MAX_CHANGED: usize = 10_000;
@@ -148,7 +148,3 @@ impl fmt::Display for SecurityRecord {
         }
     }
 }
-
-/// The former name of [`SecurityRecord`].
-#[deprecated(note = "renamed to `SecurityRecord`")]
-pub type SecurityFact = SecurityRecord;

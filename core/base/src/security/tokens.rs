@@ -1,9 +1,9 @@
 //! Delegation tokens (KIP-48): short-lived passwords with which others log in as the token's owner.
 
+use quipu_protocol::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::security::scram::Scram;
-use crate::time::Timestamp;
 
 /// A token. Its password, the HMAC, is derived from its id and is never stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,10 +1,10 @@
 //! AlterConfigs, which replaces all configs of a resource, and IncrementalAlterConfigs (KIP-339), which
 //! sets, deletes or extends single ones.
 
+use quipu_base::balancer::command::COMMAND as BALANCER_COMMAND;
 use quipu_base::config::remote::COMMAND as STORE_COMMAND;
 use quipu_base::security::acl::{CLUSTER, Operation, ResourceType};
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::balancer::command::COMMAND as BALANCER_COMMAND;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::messages::incremental_alter_configs::IncrementalAlterConfigsRequest;
 use quipu_protocol::wire::resource_type::BROKER;
@@ -13,8 +13,8 @@ use quipu_step::authorization::check::denial;
 use quipu_step::config_requests;
 use quipu_step::request_context::RequestContext;
 
-use crate::config_changes::AlterScope;
-use crate::{ActiveController, balancer, config_changes, replication_factor, store_commands};
+use crate::config_changes::{self, AlterScope};
+use crate::{ActiveController, balancer, replication_factor, store_commands};
 
 /// Handles both APIs.
 pub(crate) fn handle(

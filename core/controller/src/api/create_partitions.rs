@@ -1,9 +1,9 @@
 //! CreatePartitions: more partitions for topics.
 
+use quipu_base::topic_names;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::{ApiError, split_result};
 use quipu_metadata::cluster::creation_limits::Additions;
-use quipu_metadata::cluster::topic_names;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,

@@ -1,12 +1,12 @@
 //! CreateTopics: new topics, with their configs and replicas.
 
 use quipu_base::config::{describe_topic, validate_overrides, validate_tiering_change};
+use quipu_base::topic_names::{SHARE_STATE, SHARE_STATE_CONFIGS};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::creation_limits::Additions;
 use quipu_metadata::cluster::image::Configs;
 use quipu_metadata::cluster::records::MetadataRecord;
-use quipu_metadata::cluster::topic_names::{SHARE_STATE, SHARE_STATE_CONFIGS};
 use quipu_metadata::cluster::topics::NewTopic;
 use quipu_protocol::ids::TopicId;
 use quipu_protocol::wire::ErrorCode;

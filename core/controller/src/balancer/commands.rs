@@ -1,14 +1,15 @@
-//! The commands of operators to the balancer ([`quipu_metadata::cluster::balancer::command`]).
+//! The commands of operators to the balancer ([`quipu_base::balancer::command`]).
 
 use std::collections::BTreeSet;
 
+use quipu_base::balancer::command::BalancerCommand;
+use quipu_base::balancer::reasons::Exclusion;
 use quipu_base::caller::Client;
 use quipu_base::config::balancer::BalancerMode;
 use quipu_base::security::acl::{CLUSTER, Operation, ResourceType};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
-use quipu_metadata::cluster::balancer::command::BalancerCommand;
-use quipu_metadata::cluster::balancer::state::{BalancerRecord, Exclusion};
+use quipu_metadata::cluster::balancer::state::BalancerRecord;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::records::MetadataRecord;

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::balancer::plan::{PlannedMove, Standing};
+use quipu_base::balancer::reasons::Reason;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::balancer::plan::{PlannedMove, Standing};
-use quipu_metadata::cluster::balancer::state::{BalancerRecord, Reason};
+use quipu_metadata::cluster::balancer::state::BalancerRecord;
 use quipu_metadata::cluster::leader_selection::{Election, Target};
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_metadata::cluster::reassign::{Reassignment, reassign};

@@ -1,10 +1,11 @@
 //! What the balancer learns: from committed records, and from the reports that it asks brokers for.
 
+use quipu_base::balancer::plan::DiskUsage;
+use quipu_base::balancer::reasons::Exclusion;
 use quipu_base::config::balancer::{BALANCER, BalancerConfig, BalancerMode};
 use quipu_base::config::cordon::CORDONED_LOG_DIRS;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::balancer::plan::DiskUsage;
-use quipu_metadata::cluster::balancer::state::{BalancerRecord, Exclusion};
+use quipu_metadata::cluster::balancer::state::BalancerRecord;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::BrokerId;

@@ -1,11 +1,12 @@
 //! A round of the balancer: it scans the partitions, plans, and judges whether the plan may run.
 
+use quipu_base::balancer::plan::{Assignment, Plan, PlannedBroker, Tolerances};
+use quipu_base::balancer::planner::Planner;
+use quipu_base::balancer::reasons::Reason;
+use quipu_base::balancer::status::Amount;
 use quipu_base::config::balancer::BalancerConfig;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::balancer::plan::{Assignment, Plan, PlannedBroker, Tolerances};
-use quipu_metadata::cluster::balancer::planner::Planner;
-use quipu_metadata::cluster::balancer::state::{BalancerState, Reason};
-use quipu_metadata::cluster::balancer::status::Amount;
+use quipu_metadata::cluster::balancer::state::BalancerState;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::{BrokerId, LogId};

@@ -1,9 +1,9 @@
 //! Which brokers may get replicas, and which must give theirs up.
 
+use quipu_base::balancer::plan::Standing;
+use quipu_base::balancer::reasons::{Exclusion, Reason};
 use quipu_base::balancer::status::FAILING_DISK;
 use quipu_base::config::balancer::BalancerConfig;
-use quipu_metadata::cluster::balancer::plan::Standing;
-use quipu_metadata::cluster::balancer::state::{Exclusion, Reason};
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_protocol::ids::{BrokerId, LogId};

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use quipu_base::balancer::plan::{DiskUsage, Obstacle, PlannedMove, Totals};
+use quipu_base::balancer::planner::Planner;
+use quipu_base::balancer::reasons::Reason;
+use quipu_base::balancer::status::Amount;
 use quipu_base::config::balancer::BalancerConfig;
-use quipu_metadata::cluster::balancer::plan::{DiskUsage, Obstacle, PlannedMove, Totals};
-use quipu_metadata::cluster::balancer::planner::Planner;
-use quipu_metadata::cluster::balancer::state::Reason;
-use quipu_metadata::cluster::balancer::status::Amount;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_protocol::ids::{BrokerId, LogId, TopicId};
 use quipu_protocol::time::Instant;

@@ -1,13 +1,12 @@
 //! The active controller's answer to a request for the balancer's status
-//! ([`quipu_metadata::cluster::balancer::status`]).
+//! ([`quipu_base::balancer::status`]).
 
-use quipu_base::balancer::status::{BrokerStatus, STATUS};
+use quipu_base::balancer::plan::{Obstacle, PlannedMove, Standing};
+use quipu_base::balancer::reasons::Reason;
+use quipu_base::balancer::status::{BalancerStatus, BrokerStatus, MoveStatus, STATUS};
 use quipu_base::config::balancer::BalancerMode;
 use quipu_base::security::acl::Operation;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::balancer::plan::{Obstacle, PlannedMove, Standing};
-use quipu_metadata::cluster::balancer::state::Reason;
-use quipu_metadata::cluster::balancer::status::{BalancerStatus, MoveStatus};
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::messages::describe_configs::{

@@ -1,9 +1,10 @@
 //! One step of the balancer: it follows its moves, starts some more, and plans a little.
 
+use quipu_base::balancer::reasons::Reason;
+use quipu_base::balancer::status::Amount;
 use quipu_base::config::balancer::{BalancerConfig, BalancerMode};
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::balancer::state::{BalancerRecord, BalancerState, Reason};
-use quipu_metadata::cluster::balancer::status::Amount;
+use quipu_metadata::cluster::balancer::state::{BalancerRecord, BalancerState};
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::Offset;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_metadata::cluster::balancer::plan::DiskUsage;
+use quipu_base::balancer::plan::DiskUsage;
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_protocol::time::Instant;
 use quipu_step::peer::message::TroubleReport;

@@ -1,9 +1,9 @@
 //! The requests with which a member may join a group: JoinGroup, and the heartbeats of consumer
 //! (KIP-848), share (KIP-932) and streams groups (KIP-1071), with their topologies (KIP-1331).
 
+use quipu_base::topic_names::{self, SHARE_STATE, stores_state};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
-use quipu_metadata::cluster::topic_names::{self, SHARE_STATE, stores_state};
 use quipu_protocol::wire::messages::streams_group_heartbeat::StreamsGroupHeartbeatRequest;
 use quipu_protocol::wire::messages::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest;
 use quipu_protocol::wire::{ErrorCode, Request};

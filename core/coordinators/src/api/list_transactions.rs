@@ -1,8 +1,8 @@
 //! ListTransactions: the transactions that this broker coordinates (KIP-664).
 
 use quipu_base::security::acl::{Operation, ResourceType};
+use quipu_base::topic_names::TRANSACTION_STATE;
 use quipu_metadata::cache::state_topic::StateTopic;
-use quipu_metadata::cluster::topic_names::TRANSACTION_STATE;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse,

@@ -151,7 +151,3 @@ pub trait Coordinator {
     /// clients are told to find the new coordinator. Does nothing if the shard was not led here.
     fn resign(&mut self, shard: i32) -> Vec<Answer>;
 }
-
-/// The former name of [`CoordinatorRecord`].
-#[deprecated(note = "renamed to `CoordinatorRecord`")]
-pub type Fact = CoordinatorRecord;

@@ -76,12 +76,6 @@ impl Groups {
         self.config.max_message_bytes = max_message_bytes;
     }
 
-    /// The former name of [`Self::limit_records`].
-    #[deprecated(note = "renamed to `limit_records`")]
-    pub fn limit_facts(&mut self, max_message_bytes: usize) {
-        self.limit_records(max_message_bytes)
-    }
-
     /// Sets how long offsets outlive their group's last member.
     pub fn retain_offsets(&mut self, ms: i64) {
         self.config.offsets_retention_ms = ms;

@@ -46,6 +46,5 @@ pub use groups::Groups;
 pub(crate) use heartbeat_requests::group_of;
 pub use metrics::{GroupCursor, GroupOffsets};
 pub use offsets::OffsetClamp;
-pub use quipu_base::status::HISTORY;
 pub(crate) use share_heartbeat::MAX_SHARE_ID_BYTES;
 pub use view::{GroupView, MemberView};

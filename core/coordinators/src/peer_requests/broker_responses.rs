@@ -8,11 +8,11 @@ use quipu_protocol::wire::ApiKey;
 use quipu_protocol::wire::frame::decode_response;
 use quipu_replicas::Replicas;
 use quipu_step::peer::frames;
+use quipu_step::share::snapshot::Verdict;
 use quipu_step::step_context::StepContext;
 
 use crate::peer_requests::broker_requests::{RequestPurpose, SentRequest, ShareRequester};
 use crate::runtime::node::Node;
-use crate::share::coordinator::Verdict;
 use crate::{Coordinators, Event};
 
 impl Coordinators {

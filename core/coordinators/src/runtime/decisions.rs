@@ -1,6 +1,7 @@
 //! Decisions of coordinators: their records are appended, and their answers wait until those are
 //! committed, for `offsets.commit.timeout.ms` at most.
 
+use quipu_base::status::EventKind;
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_protocol::ids::ProducerId;
@@ -10,7 +11,6 @@ use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::messages::write_txn_markers::WriteTxnMarkersResponse;
 use quipu_protocol::wire::{ErrorCode, Response};
 use quipu_replicas::CommitWait;
-use quipu_step::history::EventKind;
 
 use crate::Coordinators;
 use crate::coordinator::{Answer, CoordinatorRecord, Decision};

@@ -1,12 +1,12 @@
 //! Requests and timers of the group coordinator.
 
+use quipu_base::topic_names;
+use quipu_metadata::bounds::LARGEST_BATCH;
 use quipu_metadata::cache::state_topic::StateTopic;
-use quipu_metadata::cluster::topic_names;
 use quipu_protocol::record::Codec;
 use quipu_protocol::wire::{ErrorCode, Request, Response};
 use quipu_replicas::Writer;
 use quipu_step::authorization::refusals::refusal;
-use quipu_step::peer::frame::LARGEST_BATCH;
 
 use crate::coordinator::Decision;
 use crate::runtime::group_topics::TopicsFor;

@@ -12,6 +12,7 @@ use quipu_protocol::record::{Batch, Records};
 use quipu_protocol::wire::ErrorCode;
 use quipu_replicas::{Access, Loaded, Replicas};
 use quipu_step::log_line::Subject;
+use quipu_step::share::snapshot::Verdict;
 use quipu_step::step_context::StepContext;
 
 use crate::Coordinators;
@@ -20,7 +21,7 @@ use crate::group::Groups;
 use crate::runtime::coordinator_lookup::Topics;
 use crate::runtime::node::Node;
 use crate::runtime::{configs, share_state};
-use crate::share::coordinator::{ShareCoordinator, Verdict};
+use crate::share::coordinator::ShareCoordinator;
 
 /// The shortest pause before a failed load is retried.
 const FIRST_RETRY: Duration = Duration::from_millis(100);

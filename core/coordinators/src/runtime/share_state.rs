@@ -6,12 +6,12 @@ use quipu_protocol::ids::{LogId, Offset};
 use quipu_replicas::Replicas;
 use quipu_step::peer::message::PeerMessage;
 use quipu_step::pending_replies::ReceivedRequest;
-use quipu_step::share::snapshot::ShareStateRequest;
+use quipu_step::share::snapshot::{ShareStateRequest, Verdict};
 use quipu_step::step_context::StepContext;
 
 use crate::peer_requests::broker_requests::{RequestPurpose, ShareRequester};
 use crate::runtime::node::Node;
-use crate::share::coordinator::{Context, Verdict};
+use crate::share::coordinator::Context;
 use crate::{Coordinators, Event};
 
 /// The most answers that wait for one shard. Beyond that, nothing more is appended to a log that

@@ -1,15 +1,14 @@
 //! Requests and timers of the transaction coordinator, and the markers that end a transaction in
 //! its partitions.
 
+use quipu_base::topic_names;
 use quipu_metadata::cache::state_topic::StateTopic;
-use quipu_metadata::cluster::topic_names;
 use quipu_protocol::ids::{BrokerId, LogId, Offset, ProducerId};
 use quipu_protocol::wire::{ErrorCode, Request, Response};
 use quipu_step::peer::commit_details::CommitDetails;
 
 use crate::Coordinators;
-use crate::peer_requests::broker_requests;
-use crate::peer_requests::broker_requests::RequestPurpose;
+use crate::peer_requests::broker_requests::{self, RequestPurpose};
 use crate::runtime::concurrent_transactions::TransactionRequest;
 use crate::runtime::coordinator_lookup::Topics;
 use crate::runtime::node::{Node, Requester};

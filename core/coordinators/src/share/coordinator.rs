@@ -8,15 +8,13 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use quipu_protocol::ids::{LogId, ProducerId, TopicId};
 use quipu_protocol::time::{Now, Timestamp};
-use quipu_step::share::snapshot::{Progress, Snapshot};
+use quipu_step::share::snapshot::{Progress, ShareStateRequest, Snapshot, Summary, Verdict};
 
 use crate::coordinator::{
     Answer, Coordinator, CoordinatorRecord, Decision, Replicated, ShardLogs, Shards, TopicView,
     Unreadable,
 };
 use crate::share::records;
-
-pub use quipu_step::share::snapshot::{ShareStateRequest, Summary, Verdict};
 
 /// The most pairs of a group and a partition in one shard.
 const MAX_SNAPSHOTS: usize = 100_000;
@@ -301,7 +299,3 @@ impl Coordinator for ShareCoordinator {
         Vec::new()
     }
 }
-
-/// The former name of [`ShareStateRequest`].
-#[deprecated(note = "renamed to `ShareStateRequest`")]
-pub type Question = ShareStateRequest;

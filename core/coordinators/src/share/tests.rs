@@ -12,9 +12,9 @@ use quipu_protocol::time::{Instant, Now, Timestamp};
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::share_fetch::AcknowledgementBatch;
 use quipu_step::share::dead_letters::{Contents, DeadLetterOrder, DeadLetters, NOT_COPIED};
-use quipu_step::share::snapshot::{Progress, Reason, Snapshot, Span};
+use quipu_step::share::snapshot::{Progress, Reason, ShareStateRequest, Snapshot, Span, Verdict};
 
-use super::coordinator::{Context, ShareCoordinator, ShareStateRequest, Verdict};
+use super::coordinator::{Context, ShareCoordinator};
 use super::in_flight::{InFlight, are_valid};
 use super::sessions::{SessionId, Sessions};
 use crate::coordinator::{Coordinator, TopicView};

@@ -18,15 +18,14 @@ use quipu_protocol::wire::messages::list_offsets::{
 use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_protocol::wire::{ErrorCode, Request as Api, Response};
 use quipu_step::authorization::refusals::refusal;
-use quipu_step::share::snapshot::ShareStateRequest;
+use quipu_step::share::snapshot::{ShareStateRequest, Verdict};
 
 use crate::Coordinators;
 use crate::coordinator::{Answer, Decision};
 use crate::peer_requests::broker_requests::{RequestPurpose, ShareRequester};
 use crate::runtime::node::{Node, Requester};
-use crate::share::coordinator::Verdict;
-use crate::share_partitions::offset_requests::{OffsetRequest, OffsetStage};
-use crate::share_partitions::{Alarm, Shares, offset_requests};
+use crate::share_partitions::offset_requests::{self, OffsetRequest, OffsetStage};
+use crate::share_partitions::{Alarm, Shares};
 
 /// The most requests that wait, for how long, and the pause before a step is tried again.
 const MAX_WAITING: usize = 100;

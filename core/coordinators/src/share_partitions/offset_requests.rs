@@ -13,9 +13,7 @@ use quipu_protocol::wire::messages::{
     describe_share_group_offsets as describe,
 };
 use quipu_protocol::wire::{ErrorCode, Request};
-use quipu_step::share::snapshot::ShareStateRequest;
-
-use crate::share::coordinator::Summary;
+use quipu_step::share::snapshot::{ShareStateRequest, Summary};
 
 /// A request that waits for other brokers.
 #[derive(Debug)]

@@ -5,15 +5,13 @@ use quipu_base::config::group_protocols::ShareRules;
 use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::ErrorCode;
-use quipu_step::share::snapshot::{ShareStateRequest, Snapshot};
+use quipu_step::share::snapshot::{ShareStateRequest, Snapshot, Verdict};
 
 use crate::Coordinators;
 use crate::peer_requests::broker_requests::ShareRequester;
 use crate::runtime::node::Node;
-use crate::share::coordinator::Verdict;
 use crate::share::in_flight::InFlight;
-use crate::share_partitions::acquire;
-use crate::share_partitions::{Alarm, Archiver, Key, SharePartition, Shares};
+use crate::share_partitions::{Alarm, Archiver, Key, SharePartition, Shares, acquire};
 
 /// How long a share partition is kept after its last fetch.
 const IDLE_MS: i64 = 60_000;

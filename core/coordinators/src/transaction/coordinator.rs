@@ -72,12 +72,6 @@ impl Transactions {
         self.config.max_message_bytes = max_message_bytes;
     }
 
-    /// The former name of [`Self::limit_records`].
-    #[deprecated(note = "renamed to `limit_records`")]
-    pub fn limit_facts(&mut self, max_message_bytes: usize) {
-        self.limit_records(max_message_bytes)
-    }
-
     /// Returns whether the last transaction of an id is decided, and has not all its markers yet.
     pub(crate) fn is_ending(&self, id: &Id) -> bool {
         let known = self.shards.state(self.shard_of(id)).transactions.get(id);

@@ -23,12 +23,6 @@ impl Log {
         self.transactions.first_undecided()
     }
 
-    /// The former name of [`Self::last_stable_offset`].
-    #[deprecated(note = "renamed to `last_stable_offset`")]
-    pub fn stable(&self) -> Offset {
-        self.last_stable_offset()
-    }
-
     /// Returns the aborted transactions with records from `from` on and below `below`, ordered by
     /// their first offset. They belong to a [`Slice::Held`](super::Slice::Held) that was read from
     /// there. `below` is not above the last stable offset.

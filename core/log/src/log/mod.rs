@@ -468,12 +468,6 @@ impl Log {
         self.high
     }
 
-    /// The former name of [`Self::high_watermark`].
-    #[deprecated(note = "renamed to `high_watermark`")]
-    pub fn high(&self) -> Offset {
-        self.high_watermark()
-    }
-
     /// Returns the offset below which this broker's disk has synced everything.
     pub fn flushed(&self) -> Offset {
         self.flushed
@@ -487,12 +481,6 @@ impl Log {
     /// Returns the number of truncations and restarts.
     pub fn truncations(&self) -> u64 {
         self.truncations
-    }
-
-    /// The former name of [`Self::truncations`].
-    #[deprecated(note = "renamed to `truncations`")]
-    pub fn cuts(&self) -> u64 {
-        self.truncations()
     }
 
     /// Returns the leader epochs.
@@ -552,16 +540,4 @@ pub struct AppendContext {
     pub shape: RollParams,
     /// The wall clock time.
     pub at: Timestamp,
-}
-
-/// The former name of [`roll_and_retention`].
-#[deprecated(note = "renamed to `roll_and_retention`")]
-pub mod segments {
-    pub use super::roll_and_retention::*;
-}
-
-/// The former name of [`cleanable_range`].
-#[deprecated(note = "renamed to `cleanable_range`")]
-pub mod compaction {
-    pub use super::cleanable_range::*;
 }

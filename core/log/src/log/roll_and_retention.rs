@@ -379,9 +379,5 @@ impl Segment {
     }
 }
 
-/// The former name of [`RollParams`].
-#[deprecated(note = "renamed to `RollParams`")]
-pub type Shape = RollParams;
-
 #[cfg(test)]
 mod tests;

@@ -68,7 +68,3 @@ fn epoch_ranges(log: &Log) -> impl Iterator<Item = (LeaderEpoch, Range<Offset>)>
 
     starts.iter().zip(ends).map(|(it, end)| (it.epoch, it.start..end))
 }
-
-/// The former name of [`OffsetAndEpoch`].
-#[deprecated(note = "renamed to `OffsetAndEpoch`")]
-pub type Tip = OffsetAndEpoch;

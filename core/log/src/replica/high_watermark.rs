@@ -28,12 +28,6 @@ impl Leading {
         others.unwrap_or(log.flushed()).min(log.flushed()).max(log.high_watermark())
     }
 
-    /// The former name of [`Self::high_watermark`].
-    #[deprecated(note = "renamed to `high_watermark`")]
-    pub fn high(&self, now: Instant, log: &Log, context: &LeaderContext) -> Offset {
-        self.high_watermark(now, log, context)
-    }
-
     /// Raises the low watermark and returns it.
     ///
     /// It is the lowest log start that is durable here and at all members of the maximal ISR, as

@@ -255,7 +255,3 @@ fn lies_below(log_end: OffsetAndEpoch, log: &Log) -> bool {
         || log_end.epoch >= LeaderEpoch(0)
             && if log_end.end == log.start() { unknown() } else { parts_below() }
 }
-
-/// The former name of [`LeaderContext`].
-#[deprecated(note = "renamed to `LeaderContext`")]
-pub type LeaderTerms<'a> = LeaderContext<'a>;

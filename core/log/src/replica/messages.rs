@@ -203,7 +203,3 @@ impl<R> FetchResult<R> {
         }
     }
 }
-
-/// The former name of [`FetchResult`].
-#[deprecated(note = "renamed to `FetchResult`")]
-pub type News<R> = FetchResult<R>;

@@ -58,27 +58,3 @@ pub enum Role {
     /// This broker follows another one.
     Follows(Following),
 }
-
-/// The former name of [`offset_queue`].
-#[deprecated(note = "renamed to `offset_queue`")]
-pub mod waiters {
-    pub use super::offset_queue::*;
-}
-
-/// The former name of [`replica_fetcher`].
-#[deprecated(note = "renamed to `replica_fetcher`")]
-pub mod fetch_requests {
-    pub use super::replica_fetcher::*;
-}
-
-/// The former name of [`leader_parked_fetches`].
-#[deprecated(note = "renamed to `leader_parked_fetches`")]
-pub mod fetch_responses {
-    pub use super::leader_parked_fetches::*;
-}
-
-/// The former name of [`byte_rate`].
-#[deprecated(note = "renamed to `byte_rate`")]
-pub mod throttle {
-    pub use super::byte_rate::*;
-}

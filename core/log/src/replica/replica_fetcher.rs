@@ -302,7 +302,3 @@ impl ReplicaFetcher {
         self.followed.keys().copied()
     }
 }
-
-/// The former name of [`ReplicaFetcher`].
-#[deprecated(note = "renamed to `ReplicaFetcher`")]
-pub type Asking = ReplicaFetcher;

@@ -8,6 +8,7 @@ use quipu_base::config::group_protocols::ShareRules;
 use quipu_base::config::listener_security::{StoreConfigs, split_store_config};
 use quipu_base::config::remote::{RemoteConfig, UPLOAD_INTERVAL};
 use quipu_base::config::{BrokerConfig, Settings, Source, TopicConfig};
+use quipu_base::topic_names::is_internal;
 use quipu_log::log::roll_and_retention::Retention;
 use quipu_protocol::ids::TopicId;
 use quipu_protocol::record::check::{NodeIdentity, Rules, TopicRules};
@@ -16,7 +17,6 @@ use crate::Metadata;
 use crate::bounds::LARGEST_BATCH;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::records::ConfigOwner;
-use crate::cluster::topic_names::is_internal;
 
 impl Metadata {
     /// Returns the dynamic configs of this broker's stores.

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use quipu_base::security::state::SecurityRecord;
 use quipu_base::status::EventKind;
+use quipu_base::topic_names::{SHARE_STATE, SHARE_STATE_CONFIGS};
 use quipu_log::replica::messages::Incarnation;
 use quipu_protocol::ids::{BrokerId, LogId, Offset, TopicId};
 
@@ -16,7 +17,6 @@ use crate::cache::state_topic::StateTopic;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::producer_ids;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
-use crate::cluster::topic_names::{SHARE_STATE, SHARE_STATE_CONFIGS};
 
 /// The difference between two committed images. [`Metadata`] has the newer one already.
 #[derive(Debug, Default)]

@@ -1,6 +1,7 @@
 //! The feature level of the metadata: what it allows, refusing one that this release cannot read,
 //! and telling clients of it (KIP-584).
 
+use quipu_base::topic_names;
 use quipu_protocol::record::check::Itself;
 use quipu_protocol::wire::ErrorCode;
 
@@ -9,7 +10,6 @@ use crate::cluster::api_error::ApiError;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::MetadataRecord;
-use crate::cluster::topic_names;
 
 impl Metadata {
     /// Checks that all brokers of the cluster support transactions. Clients retry the error: a new

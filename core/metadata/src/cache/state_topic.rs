@@ -1,6 +1,6 @@
 //! The topics in which coordinators store their state.
 
-use crate::cluster::topic_names;
+use quipu_base::topic_names;
 
 /// A topic in which a coordinator stores its state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

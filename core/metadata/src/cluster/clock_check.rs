@@ -110,12 +110,6 @@ impl Clocks {
             true => ClockVerdict::Wrong { ahead_ms },
         })
     }
-
-    /// The former name of [`Self::validate`].
-    #[deprecated(note = "renamed to `validate`")]
-    pub fn judge(&self, broker: BrokerId, most_ms: i64) -> Option<ClockVerdict> {
-        self.validate(broker, most_ms)
-    }
 }
 
 #[cfg(test)]

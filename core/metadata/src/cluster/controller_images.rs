@@ -217,12 +217,6 @@ impl Images {
             .flat_map(|decided| &decided.records)
     }
 
-    /// The former name of [`Self::records_beyond`].
-    #[deprecated(note = "renamed to `records_beyond`")]
-    pub fn facts_beyond(&self, to: Offset) -> impl Iterator<Item = &MetadataRecord> {
-        self.records_beyond(to)
-    }
-
     /// Returns whether a decision in flight removes a voter from the quorum, as far as is known
     /// here.
     pub fn is_losing_vote(&self, voter: BrokerId, directory: DirectoryId) -> bool {
@@ -252,10 +246,6 @@ impl Images {
         self.position
     }
 }
-
-/// The former name of [`Images`].
-#[deprecated(note = "renamed to `Images`")]
-pub type Controller = Images;
 
 #[cfg(test)]
 mod tests {

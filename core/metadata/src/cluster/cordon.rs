@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::balancer::reasons::Exclusion;
 use quipu_base::config::cordon::{CORDONED_LOG_DIRS, cordons};
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::error::ErrorCode;
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::balancer::state::Exclusion;
 use crate::cluster::image::{Configs, MetadataImage};
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registered_broker::Registration;

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use quipu_base::topic_names;
 use quipu_protocol::ids::{LogId, TopicId};
 use quipu_protocol::wire::error::ErrorCode;
 
@@ -12,8 +13,7 @@ use crate::cluster::balancer::operator_moves;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::partition_memory::PartitionMemory;
 use crate::cluster::records::MetadataRecord;
-use crate::cluster::topics::NewTopic;
-use crate::cluster::{topic_names, topics};
+use crate::cluster::topics::{self, NewTopic};
 
 /// The most partitions that one request may add (Kafka:
 /// `ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`). A frame has room for the names of many
@@ -104,12 +104,6 @@ impl Additions {
     /// Returns the records in the order in which they were added.
     pub fn into_records(self) -> Vec<MetadataRecord> {
         self.records.into_iter().chain(self.pins).collect()
-    }
-
-    /// The former name of [`Self::into_records`].
-    #[deprecated(note = "renamed to `into_records`")]
-    pub fn into_facts(self) -> Vec<MetadataRecord> {
-        self.into_records()
     }
 
     fn pin(&mut self, image: &MetadataImage, topic: TopicId, partitions: Range<usize>) {

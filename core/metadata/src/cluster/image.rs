@@ -10,6 +10,7 @@ use std::sync::Arc;
 use quipu_base::config::client_metrics::SubscriptionConfigs;
 use quipu_base::config::group_protocols::GroupOverrides;
 use quipu_base::security::state::SecurityState;
+use quipu_base::topic_names::shown_ambiguously;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +21,6 @@ use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registered_broker::{DirectoryId, Holder, Registration, lacks_mark};
 use crate::cluster::remote::catalog::RemoteCatalog;
 use crate::cluster::safeguards::Safeguards;
-use crate::cluster::topic_names::shown_ambiguously;
 
 /// Configs that were set, by name.
 pub type Configs = BTreeMap<String, String>;
@@ -440,10 +440,11 @@ fn replace_configs(all: &mut Arc<BTreeMap<String, Configs>>, name: &str, configs
 
 #[cfg(test)]
 mod tests {
+    use quipu_base::topic_names::TRANSACTION_STATE;
+    use quipu_protocol::ids::Offset;
+
     use super::*;
     use crate::cluster::registered_broker::{MAX_RUNS, PeerAddress};
-    use crate::cluster::topic_names::TRANSACTION_STATE;
-    use quipu_protocol::ids::Offset;
 
     fn created(id: u8, name: &str) -> MetadataRecord {
         let replicas = vec![vec![BrokerId(1)]; 2];

@@ -250,9 +250,5 @@ fn remember_leader(state: &PartitionState, next: &mut PartitionState, lost: Opti
     next.last_known_elr.retain(|b| !gone(*b));
 }
 
-/// The former name of [`ChangeContext`].
-#[deprecated(note = "renamed to `ChangeContext`")]
-pub type ChangeTerms<'a> = ChangeContext<'a>;
-
 #[cfg(test)]
 mod tests;

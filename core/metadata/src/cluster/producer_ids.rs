@@ -46,25 +46,9 @@ pub fn lowest_id_of_new_controller(next: i64, lowest_free: i64, random: u64) -> 
     }
 }
 
-/// Returns the lowest free id for a new cluster that counts from 0.
-#[deprecated(note = "use `lowest_free_id`, which also avoids the ids of a replaced cluster")]
-pub fn lowest_id(epoch: LeaderEpoch, now: Timestamp) -> i64 {
-    if epoch <= LeaderEpoch(1) { 0 } else { first_id_of(now) }
-}
-
 /// Returns the first id in the block of a millisecond.
 pub(super) fn first_id_of(now: Timestamp) -> i64 {
     now.0.clamp(0, LATEST_MS) * BLOCK
-}
-
-/// Allocates the next block of ids to this run of a broker.
-#[deprecated(note = "use `grant_from`, which also avoids the ids of lost allocations")]
-pub fn grant(
-    view: &ControllerView<'_>,
-    broker: BrokerId,
-    incarnation: u64,
-) -> Result<MetadataRecord, ApiError> {
-    grant_from(view, broker, incarnation, 0)
 }
 
 /// Allocates a block of ids from `lowest` on to this run of a broker. No id is ever allocated

@@ -304,10 +304,6 @@ impl MetadataRecord {
     }
 }
 
-/// The former name of [`MetadataRecord`].
-#[deprecated(note = "renamed to `MetadataRecord`")]
-pub type Fact = MetadataRecord;
-
 #[cfg(test)]
 mod tests {
     use super::*;

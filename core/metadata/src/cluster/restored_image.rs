@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_base::config::remote::{ACCESS_KEYS, UPLOAD_INTERVAL};
 use quipu_base::config::{BrokerConfig, Settings};
+use quipu_base::topic_names::TRANSACTION_STATE;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId};
 use quipu_protocol::time::Timestamp;
 use quipu_storage::remote::keys::{ManifestId, Owner};
@@ -16,7 +17,6 @@ use crate::cluster::partition::PartitionState;
 use crate::cluster::producer_ids::first_id_of;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::remote::remote_log::RemoteLog;
-use crate::cluster::topic_names::TRANSACTION_STATE;
 
 /// How far leader epochs are raised: beyond any that the old cluster may have reached after its last
 /// manifest. Consumers then notice that they have read records which were not restored.

@@ -270,12 +270,14 @@ impl AlonePartition {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::cluster::balancer::state::{BalancerRecord, Exclusion, Reason};
-    use crate::cluster::records::MetadataRecord;
+    use quipu_base::balancer::reasons::{Exclusion, Reason};
     use quipu_base::security::quotas::{Entity, QuotaType, Rate};
     use quipu_base::security::state::SecurityRecord;
     use quipu_protocol::ids::LogId;
+
+    use super::*;
+    use crate::cluster::balancer::state::BalancerRecord;
+    use crate::cluster::records::MetadataRecord;
 
     /// A snapshot and the records before it, both as written by the first version.
     const WRITTEN: &str = "0101010101010101010101010101010101010101010101010101010101010101010103612e62020102010202020201020102020202010c726574656e74696f6e2e6d7301310103612e62010101010101010101010101010101010103615f6203612e6201020601020101780137d00f";

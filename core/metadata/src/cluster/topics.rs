@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::topic_names;
 use quipu_protocol::ids::{BrokerId, TopicId};
 use quipu_protocol::mix::mix;
 use quipu_protocol::wire::error::ErrorCode;
@@ -11,7 +12,6 @@ use crate::cluster::image::{Configs, MetadataImage, Topic};
 use crate::cluster::placement::place;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::registered_broker::Registration;
-use crate::cluster::topic_names;
 
 /// A topic to create.
 #[derive(Clone, Debug)]

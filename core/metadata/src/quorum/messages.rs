@@ -161,7 +161,3 @@ pub enum QuorumRefusal {
     /// The node does not lead.
     NotLeader,
 }
-
-/// The former name of [`QuorumRequest`].
-#[deprecated(note = "renamed to `QuorumRequest`")]
-pub type Question = QuorumRequest;

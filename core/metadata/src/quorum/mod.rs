@@ -243,12 +243,6 @@ impl Quorum {
         }
     }
 
-    /// The former name of [`Self::handshake_completed`].
-    #[deprecated(note = "renamed to `handshake_completed`")]
-    pub fn greeted(&mut self, now: Instant) {
-        self.handshake_completed(now)
-    }
-
     /// Sets the data directory. The new directory has no vote yet.
     pub fn set_directory(&mut self, now: Instant, directory: [u8; 16]) {
         self.config.me.directory = directory;
@@ -371,10 +365,4 @@ impl Quorum {
     fn asks_after(&self) -> Duration {
         self.config.times.request.min(self.config.times.election) / 4
     }
-}
-
-/// The former name of [`voter_set`].
-#[deprecated(note = "renamed to `voter_set`")]
-pub mod voters {
-    pub use super::voter_set::*;
 }

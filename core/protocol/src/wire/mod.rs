@@ -37,9 +37,3 @@ pub use frame::{
 pub use out::Out;
 pub use records::Records;
 pub use schema::schema_lines;
-
-/// The former name of [`version_flags`].
-#[deprecated(note = "renamed to `version_flags`")]
-pub mod dialect {
-    pub use super::version_flags::*;
-}

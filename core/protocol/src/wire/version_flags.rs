@@ -185,10 +185,6 @@ fn lowest_timestamp(version: i16) -> i64 {
     }
 }
 
-/// The former name of [`VersionFlags`].
-#[deprecated(note = "renamed to `VersionFlags`")]
-pub type Dialect = VersionFlags;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_base::config::{BrokerConfig, TopicConfig};
+use quipu_base::topic_names::is_internal;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::remote::catalog::RemoteRecord;
 use quipu_metadata::cluster::remote::lacks::Lack;
 use quipu_metadata::cluster::remote::remote_log::{Purpose, RemoteChange, RemoteLog};
-use quipu_metadata::cluster::topic_names::is_internal;
 use quipu_protocol::ids::{BrokerId, LogId, Offset};
 use quipu_protocol::time::Timestamp;
 use quipu_storage::remote::keys::Owner;

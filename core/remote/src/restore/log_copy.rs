@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use quipu_base::topic_names::{GROUP_OFFSETS, SHARE_STATE};
 use quipu_coordinators::coordinator::CoordinatorRecord;
 use quipu_coordinators::group::OffsetClamp;
 use quipu_coordinators::share::clamp::ProgressClamp;
-use quipu_metadata::cluster::topic_names::{GROUP_OFFSETS, SHARE_STATE};
 use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::record::build::BatchBuilder;
@@ -17,8 +17,7 @@ use quipu_storage::remote::object::{RemoteObject, download};
 use quipu_storage::remote::store::{ObjectStore, RemoteError, RemoteResult};
 
 use crate::restore::error::RestoreError;
-use crate::restore::journal;
-use crate::restore::journal::{Ending, Entry};
+use crate::restore::journal::{self, Ending, Entry};
 use crate::restore::log_writer::LogWriter;
 use crate::restore::lost_markers::Outcomes;
 use crate::restore::report::LostRange;

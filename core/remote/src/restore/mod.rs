@@ -23,15 +23,14 @@ use std::collections::BTreeMap;
 
 use quipu_base::config::TopicConfig;
 use quipu_base::config::remote::compaction_lag_ms;
+use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_metadata::cluster::image::{MetadataImage, Topic};
 use quipu_metadata::cluster::remote::remote_log::{Purpose, RemoteLog};
-use quipu_metadata::cluster::topic_names::CLUSTER_METADATA;
 use quipu_metadata::quorum::ElectionState;
 use quipu_protocol::ids::{LogId, Offset};
 use quipu_storage::ops::{RecoveredLog, StoreOp};
 use quipu_storage::remote::keys::ManifestId;
-use quipu_storage::remote::owner;
-use quipu_storage::remote::owner::TakeOver;
+use quipu_storage::remote::owner::{self, TakeOver};
 use quipu_storage::remote::store::{ObjectStore, RemoteError};
 
 use crate::inventory::manifests::ReadManifest;

@@ -1,8 +1,8 @@
 //! DescribeProducers: the producers that a replica knows, each with its last sequence number
 //! (KIP-664).
 
+use quipu_base::topic_names;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::topic_names;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,

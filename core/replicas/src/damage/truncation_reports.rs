@@ -2,10 +2,10 @@
 //! of the health check unless another replica had them.
 
 use quipu_base::health::problem::Problem;
+use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_log::log::Log;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::partition::PartitionState;
-use quipu_metadata::cluster::topic_names::CLUSTER_METADATA;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use quipu_step::step_context::StepContext;
 use quipu_storage::ops::{RecoveredLog, TailKind, TruncatedTail};

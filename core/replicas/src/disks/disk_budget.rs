@@ -3,8 +3,8 @@
 //! The less a write can wait, the less it leaves. The last quarter of the reserve is for the
 //! metadata and for deletions, which are how space is freed.
 
+use quipu_base::topic_names;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::topic_names;
 use quipu_protocol::ids::LogId;
 
 use crate::Replicas;

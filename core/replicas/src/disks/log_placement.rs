@@ -1,8 +1,8 @@
 //! Placing new logs in one of several directories, and storing the placements (Kafka:
 //! `LogManager.nextLogDirs`).
 
+use quipu_base::topic_names;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::topic_names;
 use quipu_protocol::ids::{LogDirId, LogId};
 use quipu_step::interface::Effect;
 use quipu_step::log_line::Subject;

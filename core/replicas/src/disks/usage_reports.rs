@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use quipu_base::balancer::plan::DiskUsage;
 use quipu_log::replica::Role;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::balancer::plan::DiskUsage;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_protocol::time::Instant;

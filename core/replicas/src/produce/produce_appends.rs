@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use quipu_base::caller::Client;
 use quipu_base::config::min_isr::TooFew;
+use quipu_base::topic_names;
 use quipu_log::replica::Role;
 use quipu_log::replica::refused_batches::Sequence;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
-use quipu_metadata::cluster::topic_names;
 use quipu_protocol::ids::{LogId, Offset, TopicId};
 use quipu_protocol::producer_state::{Admission, last_sequence};
 use quipu_protocol::quoted::quoted;

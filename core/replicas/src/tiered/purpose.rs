@@ -1,9 +1,9 @@
 //! Whether the configs want a partition tiered, copied, or only on disks.
 
+use quipu_base::topic_names::{TRANSACTION_STATE, is_internal};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::remote::remote_log::Purpose;
-use quipu_metadata::cluster::topic_names::{TRANSACTION_STATE, is_internal};
 use quipu_protocol::ids::LogId;
 
 /// Returns the purpose that the remote log of a partition should have, if it should have one.

@@ -1,16 +1,15 @@
 //! DescribeAcls: the ACLs that match a filter.
 
+use quipu_base::security::acl::{Acl, check_filter};
+use quipu_base::security::acl_index::Acls;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
-use quipu_step::request_context::RequestContext;
-
-use crate::security::acl::{Acl, check_filter};
-use crate::security::acl_index::Acls;
-use crate::wire::ErrorCode;
-use crate::wire::messages::delete_acls::DeleteAclsFilter;
-use crate::wire::messages::describe_acls::{
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::delete_acls::DeleteAclsFilter;
+use quipu_protocol::wire::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
+use quipu_step::request_context::RequestContext;
 
 /// Handles DescribeAcls.
 pub(crate) fn handle(context: RequestContext, metadata: &Metadata, request: DescribeAclsRequest) {

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::security::quotas::{ENTITY_TYPES, Entity, Name, Quotas};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
-use quipu_step::request_context::RequestContext;
-
-use crate::security::quotas::{ENTITY_TYPES, Entity, Name, Quotas};
-use crate::wire::ErrorCode;
-use crate::wire::messages::describe_client_quotas::{
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::describe_client_quotas::{
     ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
     EntryData, ValueData,
 };
+use quipu_step::request_context::RequestContext;
 
 /// The values of `match_type`: one name, the default, or either.
 const EXACT: i8 = 0;

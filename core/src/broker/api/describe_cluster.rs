@@ -3,13 +3,13 @@
 use quipu_membership::Membership;
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::endpoints::Reached;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::describe_cluster::{
+    DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
+};
 use quipu_step::request_context::RequestContext;
 
 use crate::broker::api::metadata::{CLUSTER_OPERATIONS, granted};
-use crate::wire::ErrorCode;
-use crate::wire::messages::describe_cluster::{
-    DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
-};
 
 /// DescribeCluster's endpoint type for brokers.
 const BROKERS: i8 = 1;

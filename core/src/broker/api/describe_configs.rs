@@ -4,30 +4,33 @@
 //! Kafka has no request for the history of a group or of the cluster, so those are configs which
 //! must be asked for by name.
 
+use quipu_base::config::broker_table::broker_def;
+use quipu_base::config::describe::{
+    describe_group, describe_some_of_broker, describe_some_of_topic,
+};
+use quipu_base::config::listener_security::split_store_config;
+use quipu_base::config::log_levels::LogLevels;
+use quipu_base::config::{
+    BrokerConfig, ConfigEntry, Kind, Settings, Source, client_metrics, describe_broker,
+};
+use quipu_base::status::HISTORY;
 use quipu_controller::not_known_here;
-use quipu_coordinators::group::{Groups, HISTORY};
+use quipu_coordinators::group::Groups;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::{ApiError, split_result};
 use quipu_metadata::cluster::image::Configs;
 use quipu_metadata::cluster::records::ConfigOwner;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+    DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+use quipu_protocol::wire::resource_type::{BROKER_LOGGER, CLIENT_METRICS, GROUP};
 use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
 
 use crate::broker::router::Router;
 use crate::broker::{loggers, status_configs};
-use crate::config::broker_table::broker_def;
-use crate::config::describe::{describe_group, describe_some_of_broker, describe_some_of_topic};
-use crate::config::listener_security::split_store_config;
-use crate::config::log_levels::LogLevels;
-use crate::config::{
-    BrokerConfig, ConfigEntry, Kind, Settings, Source, client_metrics, describe_broker,
-};
-use crate::wire::ErrorCode;
-use crate::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-    DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
-};
-use crate::wire::resource_type::{BROKER_LOGGER, CLIENT_METRICS, GROUP};
 
 /// The most memory for the configs in one response, in bytes: those of about 15,000 topics. It also
 /// bounds the time for which the request holds the broker.
@@ -210,9 +213,10 @@ fn described(
 }
 
 fn described_config(entry: ConfigEntry, show: Details) -> DescribeConfigsResourceResult {
-    let synonym = |(name, value, source): (&'static str, Option<String>, crate::config::Source)| {
-        DescribeConfigsSynonym { name: name.to_string(), value, source: source.code() }
-    };
+    let synonym =
+        |(name, value, source): (&'static str, Option<String>, quipu_base::config::Source)| {
+            DescribeConfigsSynonym { name: name.to_string(), value, source: source.code() }
+        };
     DescribeConfigsResourceResult {
         name: entry.name.to_string(),
         value: entry.value,

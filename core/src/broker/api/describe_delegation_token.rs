@@ -1,10 +1,9 @@
 //! DescribeDelegationToken (KIP-48): the tokens that a client may see.
 
 use quipu_metadata::Metadata;
+use quipu_protocol::wire::messages::describe_delegation_token::DescribeDelegationTokenRequest;
 use quipu_step::authorization::delegation_tokens::Tokens;
 use quipu_step::request_context::RequestContext;
-
-use crate::wire::messages::describe_delegation_token::DescribeDelegationTokenRequest;
 
 /// Handles DescribeDelegationToken.
 pub(crate) fn handle(

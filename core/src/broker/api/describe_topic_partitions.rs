@@ -2,23 +2,22 @@
 
 use std::collections::BTreeSet;
 
+use quipu_base::caller::Client;
+use quipu_base::security::acl::{Operation, ResourceType};
+use quipu_base::topic_names;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::image::Topic;
-use quipu_metadata::cluster::topic_names;
-use quipu_replicas::Replicas;
-use quipu_step::request_context::RequestContext;
-
-use crate::broker::api::metadata;
-use crate::broker::api::metadata::TOPIC_OPERATIONS;
-use crate::caller::Client;
-use crate::ids::BrokerId;
-use crate::security::acl::{Operation, ResourceType};
-use crate::wire::ErrorCode;
-use crate::wire::messages::describe_topic_partitions::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponseCursor as Cursor, DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic, TopicRequest,
 };
+use quipu_replicas::Replicas;
+use quipu_step::request_context::RequestContext;
+
+use crate::broker::api::metadata::{self, TOPIC_OPERATIONS};
 
 /// Handles DescribeTopicPartitions.
 pub(crate) fn handle(

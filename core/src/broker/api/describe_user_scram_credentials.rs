@@ -2,18 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use quipu_base::security::scram::Scram;
+use quipu_base::security::state::SecurityState;
 use quipu_metadata::Metadata;
-use quipu_step::repeated_names;
-use quipu_step::request_context::RequestContext;
-
-use crate::quoted::quoted;
-use crate::security::scram::Scram;
-use crate::security::state::SecurityState;
-use crate::wire::ErrorCode;
-use crate::wire::messages::describe_user_scram_credentials::{
+use quipu_protocol::quoted::quoted;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest as Describe,
     DescribeUserScramCredentialsResponse as Described, DescribeUserScramCredentialsResult,
 };
+use quipu_step::repeated_names;
+use quipu_step::request_context::RequestContext;
 
 const TWICE: &str = "Cannot describe SCRAM credentials for the same user twice in a single request";
 

@@ -1,6 +1,7 @@
 //! FindCoordinator: the coordinator of a group or a transactional id is the leader of the partition
 //! that stores it.
 
+use quipu_base::caller::Client;
 use quipu_controller::ActiveController;
 use quipu_coordinators::Coordinators;
 use quipu_membership::Membership;
@@ -8,15 +9,14 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::creation_limits::Additions;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::find_coordinator::{
+    Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
+};
 use quipu_replicas::{IN_DOUBT, Replicas};
 use quipu_step::request_context::RequestContext;
 
 use crate::broker::router::node_view;
-use crate::caller::Client;
-use crate::wire::ErrorCode;
-use crate::wire::messages::find_coordinator::{
-    Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
-};
 
 /// The key types of groups and of transactional ids.
 const GROUP_KEY: i8 = 0;

@@ -2,14 +2,14 @@
 //! send.
 
 use quipu_metadata::Metadata;
+use quipu_protocol::record::Codec;
+use quipu_protocol::wire::messages::get_telemetry_subscriptions::{
+    GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
+};
 use quipu_step::request_context::RequestContext;
 
 use crate::broker::client_metrics::ClientMetrics;
 use crate::broker::client_metrics::subscriptions::NO_INSTANCE;
-use crate::record::Codec;
-use crate::wire::messages::get_telemetry_subscriptions::{
-    GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
-};
 
 /// The codecs that clients may use, the preferred one first.
 const CODECS: [Codec; 4] = [Codec::Zstd, Codec::Lz4, Codec::Gzip, Codec::Snappy];

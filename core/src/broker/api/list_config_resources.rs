@@ -1,13 +1,12 @@
 //! ListConfigResources: the resources whose configs DescribeConfigs can show (KIP-1142).
 
 use quipu_metadata::Metadata;
-use quipu_step::request_context::RequestContext;
-
-use crate::wire::ErrorCode;
-use crate::wire::messages::list_config_resources::{
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::list_config_resources::{
     ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
-use crate::wire::resource_type::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
+use quipu_protocol::wire::resource_type::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
+use quipu_step::request_context::RequestContext;
 
 /// The resource types that a request may name.
 const TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];

@@ -5,13 +5,12 @@ use std::collections::BTreeSet;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_metadata::cluster::reassign::under_way;
-use quipu_step::request_context::RequestContext;
-
-use crate::ids::BrokerId;
-use crate::wire::messages::list_partition_reassignments::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
+use quipu_step::request_context::RequestContext;
 
 /// Handles ListPartitionReassignments: returns the committed reassignments that are in
 /// progress. Skips partitions that do not exist.

@@ -1,23 +1,23 @@
 //! Metadata: where clients find brokers, topics and leaders.
 
+use quipu_base::topic_names;
 use quipu_controller::ActiveController;
 use quipu_membership::Membership;
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::endpoints::Reached;
 use quipu_metadata::cluster::image::Topic;
-use quipu_metadata::cluster::topic_names;
+use quipu_protocol::ids::{BrokerId, LogId, TopicId};
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
+    MetadataResponsePartition, MetadataResponseTopic,
+};
+use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_replicas::Replicas;
 use quipu_step::peer::message::TopicShape;
 use quipu_step::request_context::RequestContext;
 
 use crate::broker::router::node_view;
-use crate::ids::{BrokerId, LogId, TopicId};
-use crate::wire::ErrorCode;
-use crate::wire::messages::metadata::{
-    MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
-    MetadataResponsePartition, MetadataResponseTopic,
-};
-use crate::wire::version_flags::VersionFlags;
 
 /// All operations on a cluster: create, alter, describe, cluster action, describe and alter
 /// configs, idempotent write.

@@ -1,14 +1,14 @@
 //! PushTelemetry (KIP-714): a client's metrics are kept for the metrics page.
 
 use quipu_metadata::Metadata;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::push_telemetry::PushTelemetryResponse;
 use quipu_step::interface::Telemetry;
 use quipu_step::request_context::RequestContext;
 
 use crate::broker::client_metrics::ClientMetrics;
 use crate::broker::client_metrics::pushes::ClientPush;
 use crate::broker::client_metrics::subscriptions::NO_INSTANCE;
-use crate::wire::ErrorCode;
-use crate::wire::messages::push_telemetry::PushTelemetryResponse;
 
 /// Handles PushTelemetry.
 pub(crate) fn handle(

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use quipu_base::caller::Client;
+use quipu_base::config::client_metrics::ALL_METRICS;
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::otlp::{MAX_TEXT_BYTES, Metrics, Series};
+
 use crate::broker::client_metrics::subscriptions::{InstanceId, Requested, instance_text};
-use crate::caller::Client;
-use crate::config::client_metrics::ALL_METRICS;
-use crate::time::Instant;
-use crate::wire::ErrorCode;
-use crate::wire::otlp::{MAX_TEXT_BYTES, Metrics, Series};
 
 /// The most memory of all pushes.
 const MAX_BYTES: usize = 32 << 20;

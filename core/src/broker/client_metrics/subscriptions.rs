@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quipu_metadata::cluster::image::MetadataImage;
-
-use crate::caller::Client;
-use crate::config::client_metrics::{
+use quipu_base::caller::Client;
+use quipu_base::config::client_metrics::{
     ALL_METRICS, DEFAULT_INTERVAL_MS, MAX_SUBSCRIPTIONS, Subscription, SubscriptionConfigs,
 };
-use crate::ids::TopicId;
-use crate::record::batch::crc32c;
+use quipu_metadata::cluster::image::MetadataImage;
+use quipu_protocol::ids::TopicId;
+use quipu_protocol::record::batch::crc32c;
 
 /// The id that a client has for its whole life.
 pub(crate) type InstanceId = [u8; 16];

@@ -1,12 +1,12 @@
 //! The part that handles each API. Requests that read only the metadata, or several parts, are in [`api`].
 
 use quipu_membership::asks_for_balancer;
+use quipu_protocol::wire::{ErrorCode, Request as Api};
 use quipu_step::authorization::refusals::refusal;
 use quipu_step::request_context::RequestContext;
 
 use crate::broker::api;
 use crate::broker::router::{Router, node_view};
-use crate::wire::{ErrorCode, Request as Api};
 
 impl Router {
     /// Passes a request to its handler.

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use quipu_controller::Opening;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::registered_broker::DirectoryId;
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId};
 use quipu_step::peer::message::ToController;
 use quipu_step::step_context::StepContext;
 
 use crate::broker::router::{Router, node_view};
-use crate::ids::{BrokerId, LeaderEpoch, LogId};
 
 impl Router {
     /// Passes on the events of all parts, and those that follow from them.

@@ -1,19 +1,19 @@
 //! Changes of the committed metadata, and the order in which the parts follow them.
 
+use quipu_base::config::remote::AccessKeys;
 use quipu_metadata::cache::delta::MetadataDelta;
 use quipu_metadata::cache::phase::Phase;
 use quipu_metadata::cluster::producer_ids;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::quorum::Quorum;
+use quipu_protocol::ids::Offset;
+use quipu_protocol::wire::Response;
 use quipu_step::interface::Effect;
 use quipu_step::reply::reply;
 use quipu_step::step_context::StepContext;
 
 use crate::broker::api;
 use crate::broker::router::Router;
-use crate::config::remote::AccessKeys;
-use crate::ids::Offset;
-use crate::wire::Response;
 
 impl Router {
     /// Applies the decisions below a high watermark, and answers the requests that have waited for them.

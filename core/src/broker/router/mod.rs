@@ -12,20 +12,20 @@ mod requests;
 mod settle;
 mod timers;
 
+use quipu_base::config::BrokerConfig;
+use quipu_base::config::log_levels::LogLevels;
 use quipu_controller::{ActiveController, NodeView};
 use quipu_coordinators::Coordinators;
 use quipu_membership::{Membership, first_run};
 use quipu_metadata::Metadata;
+use quipu_protocol::ids::BrokerId;
 use quipu_remote::Remote;
 use quipu_replicas::Replicas;
 use quipu_step::interface::{HeldRequest, Input};
 use quipu_step::step_context::StepContext;
+use quipu_storage::ops::Recovered;
 
 use crate::broker::client_metrics::ClientMetrics;
-use crate::config::BrokerConfig;
-use crate::config::log_levels::LogLevels;
-use crate::ids::BrokerId;
-use crate::storage::ops::Recovered;
 
 /// All state of a broker, except for its [`Outbox`](quipu_step::step_context::Outbox).
 pub(crate) struct Router {

@@ -2,13 +2,13 @@
 //! handles it.
 
 use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::ids::BrokerId;
 use quipu_step::peer::commit_details::CommitDetails;
 use quipu_step::peer::message::{Channel, Origin, PeerMessage};
 use quipu_step::pending_replies::ReceivedRequest;
 use quipu_step::step_context::StepContext;
 
 use crate::broker::router::{Router, node_view};
-use crate::ids::BrokerId;
 
 impl Router {
     /// Handles a message from another broker.

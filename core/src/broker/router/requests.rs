@@ -4,6 +4,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quipu_base::caller::Client;
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::Request as Api;
+use quipu_protocol::wire::frame::decode_request;
+use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_step::authorization::gate;
 use quipu_step::interface::{HeldRequest, Request};
 use quipu_step::log_line::Subject;
@@ -16,11 +21,6 @@ use quipu_step::{cordon_checks, repeated_names};
 
 use crate::broker::router::Router;
 use crate::broker::{api, loggers};
-use crate::caller::Client;
-use crate::ids::BrokerId;
-use crate::wire::Request as Api;
-use crate::wire::frame::decode_request;
-use crate::wire::version_flags::VersionFlags;
 
 impl Router {
     /// Serves a client's request, unless it must wait or is sent away.

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use quipu_metadata::cache::phase::Phase;
+use quipu_protocol::ids::{LogId, Offset};
 use quipu_step::interface::{Effect, Note};
 use quipu_step::step_context::StepContext;
 
 use crate::broker::router::Router;
-use crate::ids::{LogId, Offset};
 
 impl Router {
     /// Does everything that follows from an input, until no part has work left.

@@ -1,11 +1,11 @@
 //! Deadlines and closed connections, which concern every part.
 
 use quipu_metadata::cache::phase::Phase;
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::time::Instant;
 use quipu_step::step_context::{StepContext, earliest};
 
 use crate::broker::router::{Router, node_view};
-use crate::ids::ConnId;
-use crate::time::Instant;
 
 impl Router {
     /// Returns the earliest deadline of any part.

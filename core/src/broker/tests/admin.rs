@@ -1,19 +1,22 @@
 //! Admin requests: new topics with defaults, configs with their sources, log sizes, and deletion by
 //! topic id.
 
-use super::{Rig, batch};
-use crate::wire::messages::create_topics::{
+use quipu_protocol::wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreatableTopicResult, CreateTopicsRequest,
 };
-use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use crate::wire::messages::describe_configs::{
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
 };
-use crate::wire::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
-use crate::wire::messages::incremental_alter_configs::{
+use quipu_protocol::wire::messages::describe_log_dirs::{
+    DescribableLogDirTopic, DescribeLogDirsRequest,
+};
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use crate::wire::{ErrorCode, Response};
+use quipu_protocol::wire::{ErrorCode, Response};
+
+use super::{Rig, batch};
 
 /// Config sources, in Kafka's numbers.
 const OF_TOPIC: i8 = 1;

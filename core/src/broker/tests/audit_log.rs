@@ -1,18 +1,19 @@
 //! The audit log names the client of each change, once the change is done.
 
-use super::trio::Trio;
-use super::{Note, Rig};
-use crate::ids::ConnId;
-use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use crate::wire::messages::incremental_alter_configs::{
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use crate::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
-use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use crate::wire::messages::offset_commit::{
+use quipu_protocol::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use quipu_protocol::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use quipu_protocol::wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+
+use super::trio::Trio;
+use super::{Note, Rig};
 
 const BY: &str = " by client 'test' at 127.0.0.1";
 

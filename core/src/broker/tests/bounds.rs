@@ -3,15 +3,18 @@
 
 use std::collections::BTreeSet;
 
-use super::Rig;
-use crate::wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use crate::wire::messages::incremental_alter_configs::{
+use quipu_protocol::wire::messages::create_partitions::{
+    CreatePartitionsRequest, CreatePartitionsTopic,
+};
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use crate::wire::{ErrorCode, Response};
+use quipu_protocol::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use quipu_protocol::wire::{ErrorCode, Response};
+
+use super::Rig;
 
 impl Rig {
     /// Changes the broker's internal bounds while it runs.

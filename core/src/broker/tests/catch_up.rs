@@ -1,13 +1,13 @@
 //! A follower that is behind: how many answers it needs, and how much it fetches ahead of its disk.
 
 use quipu_log::replica::messages::FetchResult;
+use quipu_protocol::ids::Offset;
 use quipu_step::interface::Backpressure;
 use quipu_step::peer::message::PeerMessage;
 
 use super::batch;
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
-use crate::ids::Offset;
 
 #[test]
 fn one_answer_has_records_of_many_partitions_from_disk() {

@@ -1,10 +1,10 @@
 //! Checkpoints of many logs run in steps, with appends in between.
 
+use quipu_protocol::ids::LaneId;
 use quipu_step::interface::Input;
+use quipu_storage::ops::{StoreOp, Stored};
 
 use super::{Rig, batch};
-use crate::ids::LaneId;
-use crate::storage::ops::{StoreOp, Stored};
 
 /// Returns how many logs the disk is asked to tidy, and whether the recovery point advances after
 /// that.

@@ -1,5 +1,13 @@
 //! Subscriptions to client metrics, and what a broker keeps of the pushes.
 
+use quipu_base::caller::Client;
+use quipu_protocol::wire::messages::get_telemetry_subscriptions::{
+    GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
+};
+use quipu_protocol::wire::otlp::{self, Metrics, Series};
+use quipu_protocol::wire::resource_type::CLIENT_METRICS;
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{ErrorCode, Response};
 use quipu_step::interface::{Request, Telemetry};
 
 use super::Rig;
@@ -7,14 +15,6 @@ use super::config_requests::*;
 use super::start::restart;
 use super::transaction_failover::greet;
 use super::trio::Trio;
-use crate::caller::Client;
-use crate::wire::messages::get_telemetry_subscriptions::{
-    GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
-};
-use crate::wire::otlp::{Metrics, Series};
-use crate::wire::resource_type::CLIENT_METRICS;
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ErrorCode, Response, otlp};
 
 const NONE: ErrorCode = ErrorCode::NONE;
 const INSTANCE: [u8; 16] = [1; 16];

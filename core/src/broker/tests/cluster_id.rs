@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::registered_broker::PeerAddress;
+use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::record::{Batch, BatchBuilder};
+use quipu_protocol::time::Timestamp;
 use quipu_step::step_context::StepContext;
 
 use super::{Rig, identity, recovered};
-use crate::ids::{BrokerId, LogId, Offset};
-use crate::record::{Batch, BatchBuilder};
-use crate::time::Timestamp;
 
 const THREE: [(&str, &str); 1] = [("quipu.voters", "1@a:9192,2@b:9192,3@c:9192")];
 

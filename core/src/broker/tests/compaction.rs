@@ -1,11 +1,11 @@
 //! Log compaction as the broker orders it: which log, up to where, and one step at a time.
 
 use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::wire::ErrorCode;
+use quipu_storage::compaction::progress::{CleanerError, Compaction, Progress, Summary};
+use quipu_storage::ops::{CleanedSegment, SegmentSpan};
 
 use super::*;
-use crate::storage::compaction::progress::{CleanerError, Compaction, Progress, Summary};
-use crate::storage::ops::{CleanedSegment, SegmentSpan};
-use crate::wire::ErrorCode;
 
 const BACKOFF: &[(&str, &str)] = &[("log.cleaner.backoff.ms", "1000")];
 /// Every batch gets a segment of its own.

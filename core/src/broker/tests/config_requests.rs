@@ -1,11 +1,14 @@
 //! Requests about the configs of one resource, built by hand.
 
-use super::Rig;
-use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use crate::wire::messages::incremental_alter_configs::{
+use quipu_protocol::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource,
+};
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use crate::wire::{ErrorCode, Response};
+use quipu_protocol::wire::{ErrorCode, Response};
+
+use super::Rig;
 
 pub(super) const SET: i8 = 0;
 pub(super) const DELETE: i8 = 1;

@@ -1,20 +1,20 @@
 //! A broker that no controller answers sends its clients away, unless it still has its followers.
 
+use quipu_base::health::problem::Problem;
 use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::create_topics::CreateTopicsRequest;
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::init_producer_id::InitProducerIdRequest;
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{ApiKey, ErrorCode, Response};
 use quipu_step::interface::{Produce, ProduceTopic, Request};
 
 use super::batch;
 use super::trio::Trio;
-use crate::health::problem::Problem;
-use crate::ids::ProducerId;
-use crate::record::BatchBuilder;
-use crate::time::Timestamp;
-use crate::wire::messages::create_topics::CreateTopicsRequest;
-use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
-use crate::wire::messages::init_producer_id::InitProducerIdRequest;
-use crate::wire::messages::metadata::MetadataRequest;
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ApiKey, ErrorCode, Response};
 
 /// Longer than a broker waits for a controller.
 const LOST_MS: i64 = 8_500;

@@ -1,16 +1,17 @@
 //! Dead-letter topics of share groups: broker 1 leads the records, and broker 3 the group's state.
 
+use quipu_protocol::record::iter::Records;
+use quipu_protocol::wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use quipu_protocol::wire::messages::share_fetch::{
+    AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest,
+};
+use quipu_protocol::wire::{ErrorCode, Response, resource_type};
+
 use super::batch;
 use super::transaction_failover::greet;
 use super::trio::Trio;
-use crate::record::iter::Records;
-use crate::wire::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
-use crate::wire::messages::share_fetch::{
-    AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest,
-};
-use crate::wire::{ErrorCode, Response, resource_type};
 
 const RELEASE: i8 = 2;
 const REJECT: i8 = 3;

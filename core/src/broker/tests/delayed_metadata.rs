@@ -1,14 +1,15 @@
 //! Clients that ask for the leader just after it has died.
 
-use quipu_step::interface::{Caller, Client, Input, Request};
+use quipu_base::caller::{Caller, Client};
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{ApiKey, Response};
+use quipu_step::interface::{Input, Request};
 
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
-use crate::ids::BrokerId;
-use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
-use crate::wire::messages::metadata::MetadataRequest;
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ApiKey, Response};
 
 /// Three brokers that share a topic of three partitions. Returns a leader that is not the active
 /// controller, and the third broker.

@@ -1,17 +1,17 @@
 //! DeleteRecords on three brokers: the answer comes once no deleted record can come back with
 //! another leader.
 
-use quipu_step::interface::Caller;
+use quipu_base::caller::Caller;
+use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::error::ErrorCode;
+use quipu_protocol::wire::messages::delete_records::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
+};
 
 use super::replicas::create;
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::ids::{BrokerId, LogId, Offset};
-use crate::wire::Response;
-use crate::wire::error::ErrorCode;
-use crate::wire::messages::delete_records::{
-    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
-};
 
 /// Three brokers with a partition of four committed records, its leader and the followers.
 fn trio() -> (Trio, LogId, usize, [usize; 2]) {
@@ -152,7 +152,7 @@ fn deletion_at_a_deposed_leader_is_refused() {
 
 #[test]
 fn deletion_fails_when_the_disk_fails() {
-    use crate::ids::LaneId;
+    use quipu_protocol::ids::LaneId;
     use quipu_step::interface::Input;
     let (mut trio, _, leads, [slow, _]) = trio();
     trio.rigs[slow].prompt = false;

@@ -1,10 +1,11 @@
 //! Produce: when a batch is acknowledged, when it is refused, and what idempotent producers are
 //! told.
 
+use quipu_protocol::record::check::{Refused, RefusedKind};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::ErrorCode;
+
 use super::{Rig, batch, idempotent};
-use crate::record::check::{Refused, RefusedKind};
-use crate::time::Timestamp;
-use crate::wire::ErrorCode;
 
 #[test]
 fn produce_is_acknowledged_after_the_sync() {

@@ -5,20 +5,22 @@ use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::quorum::Voter;
 use quipu_metadata::quorum::messages::{Body, Fetch, Message, QuorumRequest};
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
+use quipu_protocol::wire::messages::describe_cluster::DescribeClusterRequest;
+use quipu_protocol::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource,
+};
+use quipu_protocol::wire::messages::describe_quorum::{
+    DescribeQuorumRequest, DescribeQuorumRequestPartition, DescribeQuorumRequestTopic,
+    DescribeQuorumResponse, DescribeQuorumResponsePartition, ReplicaState,
+};
+use quipu_protocol::wire::resource_type::BROKER;
+use quipu_protocol::wire::{ErrorCode, Response};
 use quipu_step::interface::Input;
 use quipu_step::peer::message::PeerMessage;
 
 use super::Rig;
 use super::trio::Trio;
-use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
-use crate::wire::messages::describe_cluster::DescribeClusterRequest;
-use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use crate::wire::messages::describe_quorum::{
-    DescribeQuorumRequest, DescribeQuorumRequestPartition, DescribeQuorumRequestTopic,
-    DescribeQuorumResponse, DescribeQuorumResponsePartition, ReplicaState,
-};
-use crate::wire::resource_type::BROKER;
-use crate::wire::{ErrorCode, Response};
 
 fn asked(topic_name: &str, indexes: &[i32]) -> DescribeQuorumRequest {
     let partition = |index: &i32| DescribeQuorumRequestPartition { partition_index: *index };

@@ -1,14 +1,14 @@
 //! The reads from the disk of a test's broker.
 
+use quipu_protocol::ids::{LoadId, LogRange};
+use quipu_protocol::record::Batch;
 use quipu_step::interface::Input;
 use quipu_step::share::dead_letters::DeadLetterOrder;
+use quipu_storage::disk::{DiskError, DiskErrorKind};
+use quipu_storage::error::ReadError;
+use quipu_storage::reader::Chunks;
 
 use super::Rig;
-use crate::disk::{DiskError, DiskErrorKind};
-use crate::ids::{LoadId, LogRange};
-use crate::record::Batch;
-use crate::storage::error::ReadError;
-use crate::storage::reader::Chunks;
 
 impl Rig {
     fn stored_batches(&mut self, range: LogRange) -> Result<Vec<Batch>, ReadError> {

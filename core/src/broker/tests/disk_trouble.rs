@@ -1,10 +1,15 @@
 //! Disks that hang, fill up or fail reads: the broker notices, others take over, and it comes back
 //! by itself.
 
-use quipu_metadata::cluster::balancer::state::{BalancerRecord, Exclusion};
+use quipu_base::balancer::reasons::Exclusion;
+use quipu_metadata::cluster::balancer::state::BalancerRecord;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::partition::PartitionChange;
 use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::wire::messages::list_transactions::ListTransactionsRequest;
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::{ErrorCode, Response};
 use quipu_step::interface::{Input, Note};
 
 use super::groups::{commit, committed, offset};
@@ -12,10 +17,6 @@ use super::replicas::{create, ends, leader_of};
 use super::start::restart;
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::ids::{BrokerId, LogId, Offset};
-use crate::wire::messages::list_transactions::ListTransactionsRequest;
-use crate::wire::messages::metadata::MetadataRequest;
-use crate::wire::{ErrorCode, Response};
 
 fn has_warned(rig: &Rig, part: &str) -> bool {
     rig.notes.iter().any(|note| matches!(note, Note::Warn(line) if line.contains(part)))

@@ -1,20 +1,20 @@
 //! Clients that ask the wrong broker are told the leader (KIP-951), and consumers read from the
 //! replica in their rack (KIP-392).
 
+use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::error::ErrorCode;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::fetch::{FetchRequest, FetchResponse};
+use quipu_protocol::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use quipu_step::interface::Input;
+use quipu_storage::ops::Found;
 
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::ids::{LeaderEpoch, LogId, Offset};
-use crate::storage::ops::Found;
-use crate::time::Timestamp;
-use crate::wire::Response;
-use crate::wire::error::ErrorCode;
-use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use crate::wire::messages::fetch::{FetchRequest, FetchResponse};
-use crate::wire::messages::list_offsets::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
 
 const SELECTOR: (&str, &str) =
     ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector");

@@ -1,16 +1,17 @@
 //! Leader epochs: all answers agree, an offset comes with the epoch of its record, and clients with
 //! a stale epoch get an error.
 
-use super::start::restart;
-use super::{Rig, batch};
-use crate::wire::messages::list_offsets::{
+use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use crate::wire::messages::metadata::{MetadataRequest, MetadataResponse};
-use crate::wire::messages::offset_for_leader_epoch::{
+use quipu_protocol::wire::messages::metadata::{MetadataRequest, MetadataResponse};
+use quipu_protocol::wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use crate::wire::{ErrorCode, Response};
+use quipu_protocol::wire::{ErrorCode, Response};
+
+use super::start::restart;
+use super::{Rig, batch};
 
 fn all_topics(rig: &mut Rig) -> MetadataResponse {
     let Response::Metadata(r) = rig.ask(MetadataRequest { topics: None, ..Default::default() })

@@ -1,12 +1,12 @@
 //! A disk that is full, nearly full, or dead.
 
+use quipu_protocol::ids::{LaneId, WriteSequence};
+use quipu_protocol::wire::messages::delete_records as dr;
+use quipu_protocol::wire::{ErrorCode, Response};
 use quipu_step::interface::{Input, Note};
+use quipu_storage::ops::Stored;
 
 use super::{Rig, batch, idempotent};
-use crate::ids::{LaneId, WriteSequence};
-use crate::storage::ops::Stored;
-use crate::wire::messages::delete_records as dr;
-use crate::wire::{ErrorCode, Response};
 
 #[test]
 fn append_on_a_full_disk_is_refused_and_the_log_continues() {
@@ -52,7 +52,7 @@ fn nearly_full_disk_refuses_only_produce_requests() {
         rig.notes.iter().any(|n| matches!(n, Note::Warn(text) if text.contains("nearly full")))
     );
     let request = rig.fetch_from("t", 0);
-    assert!(matches!(rig.ask(request), crate::wire::Response::Fetch(_)));
+    assert!(matches!(rig.ask(request), quipu_protocol::wire::Response::Fetch(_)));
     rig.free_bytes = 2_000_000;
     rig.create("third", 1, &[]);
     let again = rig.produce("t", -1, batch(&["b"]));

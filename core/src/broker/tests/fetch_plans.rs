@@ -1,8 +1,9 @@
 //! A fetch is planned from the bytes of its logs and the limits of its client.
 
+use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest};
+use quipu_protocol::wire::{Records, Response};
+
 use super::{Rig, batch};
-use crate::wire::messages::fetch::{FetchPartition, FetchRequest};
-use crate::wire::{Records, Response};
 
 const MB: i32 = 1_000_000;
 

@@ -3,13 +3,16 @@
 
 use std::sync::Arc;
 
-use quipu_step::interface::{Caller, Client, Input, Request};
+use quipu_base::caller::{Caller, Client};
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::wire::messages::fetch::{
+    FetchPartition, FetchRequest, FetchResponse, ForgottenTopic,
+};
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{ApiKey, ErrorCode, Response};
+use quipu_step::interface::{Input, Request};
 
 use super::{Rig, batch};
-use crate::ids::ConnId;
-use crate::wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, ForgottenTopic};
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ApiKey, ErrorCode, Response};
 
 /// A client of a broker that has a topic with a record in each partition.
 struct Reader {

@@ -1,11 +1,14 @@
 //! Corner cases of Fetch: size limits, order, the epochs of readers, and fields that clients are
 //! sensitive to.
 
+use quipu_protocol::ids::{LeaderEpoch, Offset};
+use quipu_protocol::wire::messages::fetch::{
+    FetchPartition, FetchRequest, FetchTopic, PartitionData,
+};
+use quipu_protocol::wire::{ErrorCode, Records, Response};
+
 use super::start::restart;
 use super::{Rig, batch};
-use crate::ids::{LeaderEpoch, Offset};
-use crate::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
-use crate::wire::{ErrorCode, Records, Response};
 
 fn partitions(response: Response) -> Vec<PartitionData> {
     let Response::Fetch(fetch) = response else { panic!("not an answer to Fetch") };

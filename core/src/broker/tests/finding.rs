@@ -1,18 +1,20 @@
 //! Metadata, DescribeCluster and FindCoordinator: how clients find brokers, topics, ids and
 //! coordinators.
 
-use quipu_step::interface::{Client, Request};
+use quipu_base::caller::Client;
+use quipu_protocol::ids::TopicId;
+use quipu_protocol::wire::messages::describe_cluster::DescribeClusterRequest;
+use quipu_protocol::wire::messages::describe_topic_partitions::DescribeTopicPartitionsRequest;
+use quipu_protocol::wire::messages::find_coordinator::{Coordinator, FindCoordinatorRequest};
+use quipu_protocol::wire::messages::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponse,
+};
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{self, ErrorCode, Response};
+use quipu_step::interface::Request;
 
 use super::start::restart;
 use super::{Rig, batch};
-use crate::ids::TopicId;
-use crate::wire;
-use crate::wire::messages::describe_cluster::DescribeClusterRequest;
-use crate::wire::messages::describe_topic_partitions::DescribeTopicPartitionsRequest;
-use crate::wire::messages::find_coordinator::{Coordinator, FindCoordinatorRequest};
-use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ErrorCode, Response};
 
 fn named(names: &[&str]) -> MetadataRequest {
     let topic =

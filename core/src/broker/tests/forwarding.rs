@@ -1,11 +1,11 @@
 //! Requests that a broker forwards to the active controller are answered, and handled only once.
 
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use quipu_step::peer::message::PeerMessage;
 
 use super::snapshots::delete;
 use super::trio::Trio;
-use crate::ids::BrokerId;
-use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 
 #[test]
 fn unreadable_forwarded_request_fails_at_once() {

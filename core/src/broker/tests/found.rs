@@ -1,22 +1,22 @@
 //! The recovered state of a log, as a start gets it.
 
-use crate::ids::{LogId, Offset};
-use crate::producer_state::ProducerTable;
-use crate::record::Batch;
-use crate::record::control::Marker;
-use crate::storage::ops::{RecoveredLog, SegmentSpan};
-use crate::time::Timestamp;
+use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::producer_state::ProducerTable;
+use quipu_protocol::record::Batch;
+use quipu_protocol::record::control::Marker;
+use quipu_protocol::time::Timestamp;
+use quipu_storage::ops::{RecoveredLog, SegmentSpan};
 
 /// Returns a log as recovery would have found it.
 pub(super) fn recovered(log: LogId, batches: &[Batch]) -> RecoveredLog {
     let start = batches.first().map_or(Offset(0), |b| b.header().base_offset);
     let end = batches.last().map_or(Offset(0), |b| b.header().next_offset());
-    let mut epochs: Vec<crate::storage::ops::EpochStart> = Vec::new();
+    let mut epochs: Vec<quipu_storage::ops::EpochStart> = Vec::new();
     let mut producers = ProducerTable::default();
     for b in batches {
         let header = b.header();
         if epochs.last().is_none_or(|e| e.epoch < header.leader_epoch) {
-            epochs.push(crate::storage::ops::EpochStart {
+            epochs.push(quipu_storage::ops::EpochStart {
                 epoch: header.leader_epoch,
                 start: header.base_offset,
             });

@@ -1,12 +1,13 @@
 //! Followers with a full disk retry what found no room, at intervals.
 
+use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::wire::error::ErrorCode;
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use quipu_storage::ops::StoreOp;
+
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::ids::{LogId, Offset};
-use crate::storage::ops::StoreOp;
-use crate::wire::error::ErrorCode;
-use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 fn is_active(trio: &Trio, at: usize) -> bool {
     trio.rigs[at].broker.router.membership.quorum().is_some_and(|quorum| quorum.is_leader())

@@ -1,13 +1,14 @@
 //! Gaps in the sequence numbers of idempotent producers: those that the broker has caused, and all
 //! others.
 
+use quipu_protocol::ids::{ProducerId, TopicId};
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::record::check::{Refused, RefusedKind};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+
 use super::{Rig, idempotent};
-use crate::ids::{ProducerId, TopicId};
-use crate::record::BatchBuilder;
-use crate::record::check::{Refused, RefusedKind};
-use crate::time::Timestamp;
-use crate::wire::ErrorCode;
-use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 /// Returns the error codes for batches of one record each, given by producer id and sequence
 /// number.

@@ -1,24 +1,24 @@
 //! Group coordinators and their log: answers wait for it, and fail if it fails or cannot be read.
 
 use bytes::Bytes;
+use quipu_protocol::ids::{LeaderEpoch, LogId};
+use quipu_protocol::record::Codec;
+use quipu_protocol::record::build::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use quipu_protocol::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use quipu_protocol::wire::{ErrorCode, Response};
 use quipu_step::interface::Note;
 
 use super::Rig;
 use super::replicas::leader_of;
 use super::start::restart;
 use super::trio::Trio;
-use crate::ids::{LeaderEpoch, LogId};
-use crate::record::Codec;
-use crate::record::build::BatchBuilder;
-use crate::time::Timestamp;
-use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
-use crate::wire::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
-use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use crate::wire::{ErrorCode, Response};
 
 /// A broker with one shard of groups, and a topic to commit offsets in.
 pub(super) fn rig() -> (Rig, LogId) {

@@ -1,20 +1,22 @@
 //! The balancer heals whatever an operator has chosen, and says what holds it up.
 
-use quipu_metadata::cluster::balancer::command::COMMAND;
-use quipu_metadata::cluster::balancer::status::{BalancerStatus, STATUS};
+use quipu_base::balancer::command::COMMAND;
+use quipu_base::balancer::status::{BalancerStatus, STATUS};
+use quipu_base::health::problem::Problem;
 use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::ids::{BrokerId, LogId};
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource,
+};
+use quipu_protocol::wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use quipu_protocol::wire::resource_type::BROKER;
 
 use super::batch;
 use super::moving::{ask, create, moves, state};
 use super::trio::Trio;
-use crate::health::problem::Problem;
-use crate::ids::{BrokerId, LogId};
-use crate::wire::Response;
-use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use crate::wire::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
-use crate::wire::resource_type::BROKER;
 
 /// Returns three voters and broker 4, and a topic with one record on brokers 1 and 2.
 fn cluster() -> (Trio, LogId) {

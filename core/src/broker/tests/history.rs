@@ -1,18 +1,19 @@
 //! What operators see of a failover: the history with its reasons, and the log end of each replica.
 
-use quipu_coordinators::group::HISTORY;
-use quipu_step::history::ClusterEvent;
+use quipu_base::status::{ClusterEvent, HISTORY};
+use quipu_protocol::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource,
+};
+use quipu_protocol::wire::messages::elect_leaders::ElectLeadersRequest;
+use quipu_protocol::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use quipu_protocol::wire::resource_type::BROKER;
+use quipu_protocol::wire::{ErrorCode, Response};
 
 use super::Rig;
 use super::samples::batch;
 use super::trio::Trio;
-use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use crate::wire::messages::elect_leaders::ElectLeadersRequest;
-use crate::wire::messages::list_offsets::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
-use crate::wire::resource_type::BROKER;
-use crate::wire::{ErrorCode, Response};
 
 /// Returns a broker's events, if a request for these configs gets them.
 fn history(trio: &mut Trio, at: usize, keys: Option<Vec<String>>) -> Option<Vec<String>> {

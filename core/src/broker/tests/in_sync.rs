@@ -1,11 +1,12 @@
 //! Brokers may have different values of `min.insync.replicas`: no acknowledged record depends on
 //! that.
 
+use quipu_protocol::ids::{BrokerId, Offset};
+use quipu_protocol::wire::error::ErrorCode;
+
 use super::batch;
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
-use crate::ids::{BrokerId, Offset};
-use crate::wire::error::ErrorCode;
 
 /// Makes a broker the active controller.
 fn make_active(trio: &mut Trio, at: usize) {

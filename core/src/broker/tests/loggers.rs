@@ -1,10 +1,11 @@
 //! Log levels that are changed while a broker runs.
 
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::resource_type::{BROKER_LOGGER, TOPIC};
+
 use super::Rig;
 use super::config_requests::*;
 use super::trio::Trio;
-use crate::wire::ErrorCode;
-use crate::wire::resource_type::{BROKER_LOGGER, TOPIC};
 
 #[test]
 fn logger_has_its_own_level_or_its_parents() {

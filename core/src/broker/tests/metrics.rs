@@ -1,14 +1,14 @@
 //! What the machine reports for metrics: pages that miss nothing, and counts of changes.
 
 use quipu_coordinators::group::GroupCursor;
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
-use crate::wire::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
 
 #[test]
 fn pages_of_any_size_list_each_partition_and_offset_once() {

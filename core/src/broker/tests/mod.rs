@@ -69,25 +69,25 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use found::recovered;
-use quipu_step::interface::{Caller, Client, Effect, Input, Note, Request};
+use quipu_base::caller::{Caller, Client};
+use quipu_base::config::{BrokerConfig, Settings};
+use quipu_protocol::ids::{
+    BrokerId, ConnId, LaneId, LeaderEpoch, LoadId, LogId, LogRange, LookupId, Offset, WriteSequence,
+};
+use quipu_protocol::record::Batch;
+use quipu_protocol::time::{Instant, Now, Timestamp};
+use quipu_protocol::wire::by_id::newest_version;
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{self, Response};
+use quipu_step::interface::{Effect, Input, Note, Request};
 use quipu_step::peer::message::PeerMessage;
+use quipu_storage::compaction::progress::CleanerOrder;
+use quipu_storage::ops::{
+    BothSlotsDamaged, Identity, LogFailure, Lookup, Recovered, RecoveredLog, StoreOp, Stored,
+};
 use samples::{batch, idempotent, io_error};
 
 use crate::broker::Broker;
-use crate::config::{BrokerConfig, Settings};
-use crate::ids::{
-    BrokerId, ConnId, LaneId, LeaderEpoch, LoadId, LogId, LogRange, LookupId, Offset, WriteSequence,
-};
-use crate::record::Batch;
-use crate::storage::compaction::progress::CleanerOrder;
-use crate::storage::ops::{
-    BothSlotsDamaged, Identity, LogFailure, Lookup, Recovered, RecoveredLog, StoreOp, Stored,
-};
-use crate::time::{Instant, Now, Timestamp};
-use crate::wire;
-use crate::wire::Response;
-use crate::wire::by_id::newest_version;
-use crate::wire::version_flags::VersionFlags;
 
 /// A broker with a disk that completes operations when the test says so.
 struct Rig {

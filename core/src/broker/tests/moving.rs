@@ -2,23 +2,23 @@
 //! unregistered brokers.
 
 use quipu_metadata::cluster::partition::PartitionState;
+use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::wire::messages::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
+};
+use quipu_protocol::wire::messages::create_topics::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use quipu_protocol::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use quipu_protocol::wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use quipu_protocol::wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
+use quipu_protocol::wire::messages::unregister_broker::UnregisterBrokerRequest;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::ids::{BrokerId, LogId, Offset};
-use crate::wire::messages::alter_partition_reassignments::{
-    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
-};
-use crate::wire::messages::create_topics::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use crate::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
-use crate::wire::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
-use crate::wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
-use crate::wire::messages::unregister_broker::UnregisterBrokerRequest;
-use crate::wire::{ErrorCode, Request, Response};
 
 fn ids(list: &[i32]) -> Vec<BrokerId> {
     list.iter().copied().map(BrokerId).collect()

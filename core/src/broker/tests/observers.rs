@@ -4,18 +4,18 @@
 use quipu_metadata::cluster::broker_registration;
 use quipu_metadata::cluster::view::ControllerView;
 use quipu_metadata::quorum::Quorum;
+use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::error::ErrorCode;
+use quipu_protocol::wire::messages::create_topics::{
+    CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,
+};
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
 use quipu_step::interface::Input;
 
 use super::replicas::{commit, committed, coordinator, create, ends, leader_of};
 use super::trio::{Trio, address};
 use super::{Rig, batch};
-use crate::ids::{BrokerId, LogId, Offset};
-use crate::wire::Response;
-use crate::wire::error::ErrorCode;
-use crate::wire::messages::create_topics::{
-    CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,
-};
-use crate::wire::messages::metadata::MetadataRequest;
 
 const FOURTH: usize = 3;
 

@@ -1,13 +1,13 @@
 //! Broken links between live brokers: the messages on them are lost, and no request waits for them
 //! to time out.
 
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::error::ErrorCode;
 use quipu_step::interface::Input;
 
 use super::batch;
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
-use crate::ids::BrokerId;
-use crate::wire::error::ErrorCode;
 
 /// Three brokers that share a topic, its leader, and a follower.
 fn shared() -> (Trio, usize, usize) {

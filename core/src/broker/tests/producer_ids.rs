@@ -1,10 +1,11 @@
 //! Producer ids after restarts, failovers and the loss of metadata.
 
+use quipu_metadata::cluster::producer_ids::BLOCK;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::init_producer_id::InitProducerIdRequest;
+
 use super::trio::Trio;
 use super::*;
-use crate::cluster::producer_ids::BLOCK;
-use crate::wire::ErrorCode;
-use crate::wire::messages::init_producer_id::InitProducerIdRequest;
 
 const DAY_MS: i64 = 24 * 3_600_000;
 

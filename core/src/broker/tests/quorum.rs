@@ -1,16 +1,16 @@
 //! Brokers that share one metadata log: all of them learn what one decides, whichever of them dies.
 
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId};
+use quipu_protocol::record::Batch;
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::error::ErrorCode;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
 use quipu_step::interface::Note;
 
 use super::replicas::coordinator;
 use super::trio::Trio;
-use crate::ids::{BrokerId, LeaderEpoch, LogId};
-use crate::record::Batch;
-use crate::wire::Response;
-use crate::wire::error::ErrorCode;
-use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
-use crate::wire::messages::metadata::MetadataRequest;
 
 #[test]
 fn committed_metadata_and_voters_are_known_to_all() {

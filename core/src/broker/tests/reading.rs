@@ -1,19 +1,19 @@
 //! Fetch, ListOffsets and epochs: what consumers see, and when.
 
+use quipu_base::config::broker_table::RACK_SELECTOR;
+use quipu_protocol::ids::{LeaderEpoch, Offset};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::fetch::PartitionData;
+use quipu_protocol::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use quipu_protocol::wire::{ErrorCode, Records, Response};
 use quipu_step::interface::Input;
+use quipu_storage::ops::{Found, Lookup};
 
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::config::broker_table::RACK_SELECTOR;
-use crate::ids::{LeaderEpoch, Offset};
-use crate::storage::ops::{Found, Lookup};
-use crate::time::Timestamp;
-use crate::wire::messages::fetch::PartitionData;
-use crate::wire::messages::list_offsets::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
-use crate::wire::{ErrorCode, Records, Response};
 
 fn partition(response: Response) -> PartitionData {
     let Response::Fetch(mut fetch) = response else { panic!("not an answer to Fetch") };
@@ -108,7 +108,7 @@ fn fetch_with_an_unknown_topic_id_is_refused() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
     let mut request = rig.fetch_from("t", 0);
-    request.topics[0].topic_id = crate::ids::TopicId([9; 16]);
+    request.topics[0].topic_id = quipu_protocol::ids::TopicId([9; 16]);
     assert_eq!(partition(rig.ask(request)).error_code, ErrorCode::UNKNOWN_TOPIC_ID);
 }
 

@@ -1,19 +1,20 @@
 //! Invalid requests are refused with Kafka's error codes.
 
-use super::Rig;
-use crate::ids::ProducerId;
-use crate::record::BatchBuilder;
-use crate::time::Timestamp;
-use crate::wire::messages::describe_topic_partitions::{
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor as Cursor,
     TopicRequest as Asked,
 };
-use crate::wire::messages::incremental_alter_configs::{
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use crate::wire::messages::init_producer_id::InitProducerIdRequest;
-use crate::wire::resource_type::{BROKER, TOPIC};
-use crate::wire::{ErrorCode, Response};
+use quipu_protocol::wire::messages::init_producer_id::InitProducerIdRequest;
+use quipu_protocol::wire::resource_type::{BROKER, TOPIC};
+use quipu_protocol::wire::{ErrorCode, Response};
+
+use super::Rig;
 
 #[test]
 fn producer_id_and_epoch_are_set_together() {

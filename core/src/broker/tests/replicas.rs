@@ -4,22 +4,22 @@
 use std::collections::BTreeSet;
 
 use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_protocol::ids::{BrokerId, LaneId, LogId, Offset};
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::error::ErrorCode;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::init_producer_id::InitProducerIdRequest;
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::messages::offset_for_leader_epoch::{
+    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use quipu_protocol::wire::messages::{offset_commit as commit, offset_fetch as fetch};
 use quipu_step::interface::Input;
+use quipu_storage::ops::StoreOp;
 
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::ids::{BrokerId, LaneId, LogId, Offset};
-use crate::storage::ops::StoreOp;
-use crate::wire::Response;
-use crate::wire::error::ErrorCode;
-use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
-use crate::wire::messages::init_producer_id::InitProducerIdRequest;
-use crate::wire::messages::metadata::MetadataRequest;
-use crate::wire::messages::offset_for_leader_epoch::{
-    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
-use crate::wire::messages::{offset_commit as commit, offset_fetch as fetch};
 
 pub(super) fn create(trio: &mut Trio, at: usize, name: &str, partitions: i32) {
     let topic = CreatableTopic {
@@ -279,7 +279,7 @@ pub(super) fn coordinator(trio: &mut Trio, at: usize) -> Option<usize> {
     (found.error_code == ErrorCode::NONE).then_some(found.node_id as usize - 1)
 }
 
-pub(super) fn commit(rig: &mut Rig, offset: i64) -> quipu_step::interface::Caller {
+pub(super) fn commit(rig: &mut Rig, offset: i64) -> quipu_base::caller::Caller {
     let partition =
         commit::OffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
     rig.send(commit::OffsetCommitRequest {

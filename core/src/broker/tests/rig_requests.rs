@@ -1,17 +1,17 @@
 //! The requests that most tests send.
 
-use quipu_step::interface::{Caller, Produce, ProduceTopic, Request};
+use quipu_base::caller::Caller;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::record::Batch;
+use quipu_protocol::record::check::Refused;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quipu_protocol::wire::messages::produce::PartitionProduceResponse;
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{self, ApiKey, Response};
+use quipu_step::interface::{Produce, ProduceTopic, Request};
 
 use super::Rig;
-use crate::ids::LogId;
-use crate::record::Batch;
-use crate::record::check::Refused;
-use crate::wire;
-use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use crate::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use crate::wire::messages::produce::PartitionProduceResponse;
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ApiKey, Response};
 
 impl Rig {
     pub(super) fn create(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) {

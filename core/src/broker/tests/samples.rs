@@ -1,11 +1,10 @@
 //! Batches and errors that many tests use.
 
 use bytes::Bytes;
-
-use crate::record::{Batch, BatchBuilder};
-use crate::storage::disk::{DiskError, DiskErrorKind};
-use crate::storage::error::LogDirFailure;
-use crate::time::Timestamp;
+use quipu_protocol::record::{Batch, BatchBuilder};
+use quipu_protocol::time::Timestamp;
+use quipu_storage::disk::{DiskError, DiskErrorKind};
+use quipu_storage::error::LogDirFailure;
 
 pub(super) fn batch(values: &[&str]) -> Batch {
     let records: Vec<_> =
@@ -14,7 +13,8 @@ pub(super) fn batch(values: &[&str]) -> Batch {
 }
 
 pub(super) fn idempotent(epoch: i16, sequence: i32, value: &str) -> Batch {
-    let mut builder = BatchBuilder::new().producer(crate::ids::ProducerId(9), epoch, sequence);
+    let mut builder =
+        BatchBuilder::new().producer(quipu_protocol::ids::ProducerId(9), epoch, sequence);
     builder.push(Timestamp(1_700_000_000_000), None, Some(value.as_bytes()));
     builder.build()
 }

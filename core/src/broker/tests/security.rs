@@ -1,25 +1,24 @@
 //! ACLs that change under a client, the audit log of denials, delegation tokens, and the quota on
 //! mutations.
 
+use quipu_base::caller::{Caller, Client, FormerUser};
+use quipu_base::config::security::AUTHORIZERS;
+use quipu_base::health::problem::Problem;
+use quipu_base::security::acl::Operation::{self, Read, Write};
+use quipu_base::security::acl::PatternType::{self, Literal, Prefixed};
+use quipu_base::security::acl::Permission::{self, Allow, Deny};
+use quipu_base::security::acl::ResourceType;
+use quipu_base::security::scram::Scram;
+use quipu_base::security::state::ScramName;
 use quipu_metadata::cluster::features::FeatureLevel;
-use quipu_step::interface::{Caller, Client, Input, Note, Request};
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{self, ErrorCode, Response, messages as m};
+use quipu_step::interface::{Input, Note, Request};
 
 use super::transaction_failover::greet;
 use super::trio::Trio;
 use super::{Rig, batch};
 use crate::broker::StoreChange;
-use crate::caller::FormerUser;
-use crate::config::security::AUTHORIZERS;
-use crate::health::problem::Problem;
-use crate::security::acl::Operation::{Read, Write};
-use crate::security::acl::PatternType::{Literal, Prefixed};
-use crate::security::acl::Permission::{Allow, Deny};
-use crate::security::acl::{Operation, PatternType, Permission, ResourceType};
-use crate::security::scram::Scram;
-use crate::security::state::ScramName;
-use crate::wire;
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ErrorCode, Response, messages as m};
 
 const SECURED: [(&str, &str); 3] = [
     ("authorizer.class.name", AUTHORIZERS[0]),

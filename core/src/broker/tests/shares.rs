@@ -1,12 +1,13 @@
 //! Share groups whose partition and share coordinator are on different brokers.
 
+use quipu_protocol::wire::messages::share_fetch::{
+    AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest,
+};
+use quipu_protocol::wire::{ErrorCode, Response};
+
 use super::transaction_failover::greet;
 use super::trio::Trio;
 use super::{Caller, ConnId, Input, Request, Rig, VersionFlags, batch, wire};
-use crate::wire::messages::share_fetch::{
-    AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest,
-};
-use crate::wire::{ErrorCode, Response};
 
 /// Returns a cluster in which broker 1 leads two records, and has a session that has fetched none
 /// yet.

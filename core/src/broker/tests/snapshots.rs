@@ -1,16 +1,16 @@
 //! Brokers that trim their metadata logs: a broker that has fallen behind continues from the
 //! leader's snapshot and applies it.
 
+use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::wire::error::ErrorCode;
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use quipu_step::interface::{Input, Note};
 use quipu_step::peer::message::{PeerMessage, ToController};
+use quipu_storage::ops::StoreOp;
 
 use super::replicas::create;
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::ids::{LogId, Offset};
-use crate::storage::ops::StoreOp;
-use crate::wire::error::ErrorCode;
-use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 fn metadata(rig: &Rig) -> (Offset, Offset) {
     let log = rig.broker.log(LogId::METADATA).expect("the metadata log");
@@ -169,13 +169,13 @@ fn snapshot_updates_partitions_of_a_running_broker() {
 }
 
 fn create_on(trio: &mut Trio, at: usize, name: &str) {
-    let topic = crate::wire::messages::create_topics::CreatableTopic {
+    let topic = quipu_protocol::wire::messages::create_topics::CreatableTopic {
         name: name.into(),
         num_partitions: 1,
         replication_factor: 2,
         ..Default::default()
     };
-    let request = crate::wire::messages::create_topics::CreateTopicsRequest {
+    let request = quipu_protocol::wire::messages::create_topics::CreateTopicsRequest {
         topics: vec![topic],
         ..Default::default()
     };

@@ -1,19 +1,20 @@
 //! Coordinators whose logs have too few in-sync replicas: they answer reads, with committed state.
 
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire::messages::describe_groups::DescribeGroupsRequest;
+use quipu_protocol::wire::messages::describe_transactions::DescribeTransactionsRequest;
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::list_groups::ListGroupsRequest;
+use quipu_protocol::wire::messages::list_transactions::ListTransactionsRequest;
+use quipu_protocol::wire::messages::offset_commit::OffsetCommitRequest;
+use quipu_protocol::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use quipu_protocol::wire::{ErrorCode, Request, Response};
+
 use super::groups::{commit, committed, offset};
 use super::replicas::{create, leader_of};
 use super::transaction_failover::greet;
 use super::trio::Trio;
 use super::txn_requests::{find, identity, init};
-use crate::ids::LogId;
-use crate::wire::messages::describe_groups::DescribeGroupsRequest;
-use crate::wire::messages::describe_transactions::DescribeTransactionsRequest;
-use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
-use crate::wire::messages::list_groups::ListGroupsRequest;
-use crate::wire::messages::list_transactions::ListTransactionsRequest;
-use crate::wire::messages::offset_commit::OffsetCommitRequest;
-use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use crate::wire::{ErrorCode, Request, Response};
 
 /// A cluster whose coordinators need all three replicas.
 struct World {

@@ -5,15 +5,15 @@ use quipu_metadata::cache::delta::MetadataDelta;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::quorum::ElectionState;
+use quipu_protocol::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use quipu_protocol::record::Batch;
+use quipu_protocol::wire::ErrorCode;
 use quipu_step::interface::{Input, Note};
 use quipu_step::step_context::StepContext;
+use quipu_storage::ops::{RecoveredLog, StoreOp};
 
 use super::{Rig, batch, recovered};
 use crate::broker::Broker;
-use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
-use crate::record::Batch;
-use crate::storage::ops::{RecoveredLog, StoreOp};
-use crate::wire::ErrorCode;
 
 /// Starts a new broker on the same data directory.
 pub(super) fn restart(rig: Rig) -> Rig {
@@ -161,7 +161,7 @@ fn early_requests_wait_for_the_start() {
     let mut rig = Rig::over(&[], Vec::new());
     rig.prompt = false;
     rig.wake();
-    let to = rig.send(crate::wire::messages::describe_cluster::DescribeClusterRequest {
+    let to = rig.send(quipu_protocol::wire::messages::describe_cluster::DescribeClusterRequest {
         endpoint_type: 1,
         ..Default::default()
     });
@@ -197,7 +197,7 @@ fn each_start_leads_the_metadata_log_in_a_later_epoch() {
         rig.wake();
         rig
     };
-    let lost = kept(Err(crate::storage::ops::BothSlotsDamaged));
+    let lost = kept(Err(quipu_storage::ops::BothSlotsDamaged));
     assert!(
         lost.notes
             .iter()

@@ -1,17 +1,19 @@
 //! The topics in which coordinators store their state.
 
+use quipu_base::topic_names::SHARE_STATE;
 use quipu_metadata::cache::state_topic::StateTopic;
-use quipu_metadata::cluster::topic_names::SHARE_STATE;
+use quipu_protocol::wire::messages::create_partitions::{
+    CreatePartitionsRequest, CreatePartitionsTopic,
+};
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use quipu_protocol::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use quipu_protocol::wire::{ErrorCode, Request, Response, resource_type};
 
 use super::txn_requests::find;
 use super::{Rig, batch};
-use crate::wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
-use crate::wire::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
-use crate::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
-use crate::wire::{ErrorCode, Request, Response, resource_type};
 
 #[test]
 fn small_segments_of_coordinators_are_allowed() {

@@ -1,21 +1,24 @@
 //! Throttled replicas in a cluster of three: they catch up at the configured rate, completely, and
 //! delay nobody else (KIP-73).
 
-use super::trio::Trio;
-use super::{Rig, batch};
-use crate::ids::{BrokerId, LogId};
-use crate::wire::messages::alter_partition_reassignments::{
+use quipu_protocol::ids::{BrokerId, LogId};
+use quipu_protocol::wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use crate::wire::messages::create_topics::{
+use quipu_protocol::wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,
 };
-use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use crate::wire::messages::incremental_alter_configs::{
+use quipu_protocol::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource,
+};
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use crate::wire::resource_type::{BROKER, TOPIC};
-use crate::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::resource_type::{BROKER, TOPIC};
+use quipu_protocol::wire::{ErrorCode, Request, Response};
+
+use super::trio::Trio;
+use super::{Rig, batch};
 
 /// The number of batches that a new replica has to fetch, and the approximate size of each in
 /// bytes.

@@ -1,20 +1,20 @@
 //! Requests that name topics by id: Produce 13, OffsetCommit 10 and OffsetFetch 10.
 
-use quipu_step::interface::{Produce, ProduceTopic, Request};
-
-use super::{Rig, batch};
-use crate::ids::TopicId;
-use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use crate::wire::messages::offset_commit::{
+use quipu_protocol::ids::TopicId;
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use quipu_protocol::wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use crate::wire::messages::offset_fetch::{
+use quipu_protocol::wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
     OffsetFetchResponseTopics,
 };
-use crate::wire::messages::produce::TopicProduceResponse;
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ApiKey, ErrorCode, Response};
+use quipu_protocol::wire::messages::produce::TopicProduceResponse;
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{ApiKey, ErrorCode, Response};
+use quipu_step::interface::{Produce, ProduceTopic, Request};
+
+use super::{Rig, batch};
 
 const NOWHERE: TopicId = TopicId([7; 16]);
 

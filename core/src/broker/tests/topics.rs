@@ -1,16 +1,21 @@
 //! Topics: created, found, extended, deleted, and created again.
 
-use super::{Rig, batch, idempotent};
-use crate::storage::ops::StoreOp;
-use crate::wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use crate::wire::messages::delete_records::{
+use quipu_protocol::wire::messages::create_partitions::{
+    CreatePartitionsRequest, CreatePartitionsTopic,
+};
+use quipu_protocol::wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
-use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ApiKey, ErrorCode, Response};
+use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use quipu_protocol::wire::messages::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponse,
+};
+use quipu_protocol::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{ApiKey, ErrorCode, Response};
+use quipu_storage::ops::StoreOp;
+
+use super::{Rig, batch, idempotent};
 
 fn named(names: &[&str], creates: bool) -> MetadataRequest {
     let topic =

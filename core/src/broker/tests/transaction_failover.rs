@@ -1,8 +1,18 @@
 //! Transactions in a cluster: coordinators, leaders and messages that are lost on the way.
 
+use quipu_base::caller::Caller;
 use quipu_log::replica::messages::Incarnation;
 use quipu_metadata::cluster::features::FeatureLevel;
-use quipu_step::interface::{Caller, Input, ProduceTopic, Request};
+use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::frame::{RequestHeader, encode_request};
+use quipu_protocol::wire::messages::unregister_broker::UnregisterBrokerRequest;
+use quipu_protocol::wire::messages::write_txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+};
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{ApiKey, ErrorCode, Out, Response};
+use quipu_step::interface::{Input, ProduceTopic, Request};
 use quipu_step::peer::commit_details::CommitDetails;
 use quipu_step::peer::frames;
 use quipu_step::peer::handshake::{Me, PeerIdentity, SPEAKS};
@@ -11,15 +21,6 @@ use quipu_step::peer::message::{PeerMessage, RequestId};
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
 use super::txn_requests::*;
-use crate::ids::{BrokerId, LogId, Offset};
-use crate::time::Timestamp;
-use crate::wire::frame::{RequestHeader, encode_request};
-use crate::wire::messages::unregister_broker::UnregisterBrokerRequest;
-use crate::wire::messages::write_txn_markers::{
-    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
-};
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ApiKey, ErrorCode, Out, Response};
 
 const NONE: ErrorCode = ErrorCode::NONE;
 
@@ -67,7 +68,7 @@ impl World {
         leader_of(&self.trio, up, log).expect("somebody leads it")
     }
 
-    fn ask(&mut self, at: Option<i32>, request: crate::wire::Request) -> Caller {
+    fn ask(&mut self, at: Option<i32>, request: quipu_protocol::wire::Request) -> Caller {
         let leader = self.leader(at);
         let version = if request.key() == ApiKey::AddPartitionsToTxn { 3 } else { 4 };
         self.trio.rigs[leader].send_in(version, request)

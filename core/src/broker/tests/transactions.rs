@@ -1,23 +1,23 @@
 //! Transactions on a single broker: what consumers see of them, and which writes are refused.
 
+use quipu_protocol::wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
+use quipu_protocol::wire::messages::describe_transactions::DescribeTransactionsRequest;
+use quipu_protocol::wire::messages::fetch::FetchRequest;
+use quipu_protocol::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use quipu_protocol::wire::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
+use quipu_protocol::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
+use quipu_protocol::wire::records::Records;
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{ApiKey, ErrorCode, Response};
 use quipu_step::interface::Request;
 
 use super::Rig;
 use super::start::restart;
 use super::txn_requests::*;
-use crate::wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
-use crate::wire::messages::describe_transactions::DescribeTransactionsRequest;
-use crate::wire::messages::fetch::FetchRequest;
-use crate::wire::messages::list_offsets::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
-use crate::wire::messages::offset_fetch::{
-    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
-};
-use crate::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
-use crate::wire::records::Records;
-use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ApiKey, ErrorCode, Response};
 
 const NONE: ErrorCode = ErrorCode::NONE;
 
@@ -31,7 +31,7 @@ fn rig() -> (Rig, Identity) {
 }
 
 impl Rig {
-    fn write(&mut self, id: &str, batch: crate::record::Batch) -> ErrorCode {
+    fn write(&mut self, id: &str, batch: quipu_protocol::record::Batch) -> ErrorCode {
         let to = self.send_as("test", produce(id, batch), VersionFlags::of(ApiKey::Produce, 11));
         error(self.answer(to))
     }
@@ -193,7 +193,7 @@ fn transaction_open_at_a_restart_is_aborted_when_it_times_out() {
 #[test]
 fn offsets_in_a_transaction_count_once_it_is_committed() {
     let (mut rig, by) = rig();
-    rig.ask(crate::wire::messages::find_coordinator::FindCoordinatorRequest::default());
+    rig.ask(quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest::default());
     let refused = error(rig.ask_in(4, commit_offset("x", by, "g", 7)));
     assert_eq!(refused, ErrorCode::TRANSACTION_ABORTABLE, "the group was not added");
     for (offset, committed, seen) in [(7, true, 7), (8, false, 7)] {
@@ -220,9 +220,9 @@ fn offsets_in_a_transaction_count_once_it_is_committed() {
 #[test]
 fn offsets_in_a_transaction_name_topics_by_id_from_version_6_on() {
     let (mut rig, by) = rig();
-    rig.ask(crate::wire::messages::find_coordinator::FindCoordinatorRequest::default());
+    rig.ask(quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest::default());
     let known = rig.log("t", 0).topic;
-    let unknown = crate::ids::TopicId([9; 16]);
+    let unknown = quipu_protocol::ids::TopicId([9; 16]);
 
     let mut request = commit_offset("x", by, "g", 7);
     request.topics[0].name.clear();

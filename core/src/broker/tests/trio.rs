@@ -3,27 +3,27 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use quipu_base::caller::ReplyTo;
+use quipu_base::health::problem::Problem;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_protocol::ids::{BrokerId, LogId};
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::messages::create_topics::{
+    CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,
+};
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_step::interface::Input;
 use quipu_step::peer::frame;
 use quipu_step::peer::message::PeerMessage;
 use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
+use quipu_storage::ops::RecoveredLog;
 
 use super::{Rig, recovered};
 use crate::broker::own_status;
 use crate::broker::router::Router;
-use crate::caller::ReplyTo;
-use crate::health::problem::Problem;
-use crate::ids::{BrokerId, LogId};
-use crate::storage::ops::RecoveredLog;
-use crate::time::Instant;
-use crate::wire::messages::create_topics::{
-    CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,
-};
-use crate::wire::messages::metadata::MetadataResponse;
-use crate::wire::version_flags::VersionFlags;
 
 /// Runs with lower numbers are the first ones of their brokers.
 const FIRST_RESTART: u64 = 1_000;

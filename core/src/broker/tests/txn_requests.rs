@@ -1,21 +1,20 @@
 //! The requests of a transactional producer, built by hand.
 
-use quipu_step::interface::{Produce, ProduceTopic, Request};
-
-use crate::ids::ProducerId;
-use crate::record::{Batch, BatchBuilder};
-use crate::time::Timestamp;
-use crate::wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
-use crate::wire::messages::add_partitions_to_txn::{
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::{Batch, BatchBuilder};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
+use quipu_protocol::wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
 };
-use crate::wire::messages::end_txn::EndTxnRequest;
-use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
-use crate::wire::messages::init_producer_id::InitProducerIdRequest;
-use crate::wire::messages::txn_offset_commit::{
+use quipu_protocol::wire::messages::end_txn::EndTxnRequest;
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::init_producer_id::InitProducerIdRequest;
+use quipu_protocol::wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
-use crate::wire::{ErrorCode, Response};
+use quipu_protocol::wire::{ErrorCode, Response};
+use quipu_step::interface::{Produce, ProduceTopic, Request};
 
 /// A producer id with its epoch.
 pub(super) type Identity = (i64, i16);

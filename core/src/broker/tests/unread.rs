@@ -1,11 +1,11 @@
 //! Replication while the leader's disk cannot be read for a follower.
 
+use quipu_protocol::ids::Offset;
 use quipu_step::interface::Note;
 
 use super::batch;
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
-use crate::ids::Offset;
 
 #[test]
 fn failed_reads_for_a_follower_are_retried_and_reported_rarely() {

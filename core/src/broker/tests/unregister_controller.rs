@@ -1,15 +1,15 @@
 //! UnregisterController, and what a cluster refuses while it has brokers of an older release.
 
 use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
+use quipu_protocol::wire::messages::unregister_controller::UnregisterControllerRequest;
+use quipu_protocol::wire::resource_type::CLIENT_METRICS;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use super::config_requests::{SET, alter, results};
 use super::transaction_failover::greet;
 use super::trio::Trio;
-use crate::ids::BrokerId;
-use crate::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
-use crate::wire::messages::unregister_controller::UnregisterControllerRequest;
-use crate::wire::resource_type::CLIENT_METRICS;
-use crate::wire::{ErrorCode, Request, Response};
 
 fn ask(trio: &mut Trio, at: usize, request: impl Into<Request>) -> Response {
     let to = trio.rigs[at].send(request);

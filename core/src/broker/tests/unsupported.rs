@@ -1,33 +1,36 @@
 //! Requests about features that the broker does not have, and others with short answers.
 
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::record::BatchBuilder;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::alter_replica_log_dirs::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
+};
+use quipu_protocol::wire::messages::create_acls::{AclCreation, CreateAclsRequest};
+use quipu_protocol::wire::messages::create_delegation_token::CreateDelegationTokenRequest;
+use quipu_protocol::wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
+use quipu_protocol::wire::messages::describe_acls::DescribeAclsRequest;
+use quipu_protocol::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource,
+};
+use quipu_protocol::wire::messages::describe_delegation_token::DescribeDelegationTokenRequest;
+use quipu_protocol::wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
+use quipu_protocol::wire::messages::describe_topic_partitions::DescribeTopicPartitionsRequest;
+use quipu_protocol::wire::messages::describe_user_scram_credentials::{
+    DescribeUserScramCredentialsRequest, UserName,
+};
+use quipu_protocol::wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use quipu_protocol::wire::messages::list_config_resources::ListConfigResourcesRequest;
+use quipu_protocol::wire::messages::list_transactions::ListTransactionsRequest;
+use quipu_protocol::wire::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
+use quipu_protocol::wire::resource_type::BROKER;
+use quipu_protocol::wire::{ErrorCode, Response};
+
 use super::Rig;
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
-use crate::ids::ProducerId;
-use crate::record::BatchBuilder;
-use crate::time::Timestamp;
-use crate::wire::messages::alter_replica_log_dirs::{
-    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
-};
-use crate::wire::messages::create_acls::{AclCreation, CreateAclsRequest};
-use crate::wire::messages::create_delegation_token::CreateDelegationTokenRequest;
-use crate::wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
-use crate::wire::messages::describe_acls::DescribeAclsRequest;
-use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use crate::wire::messages::describe_delegation_token::DescribeDelegationTokenRequest;
-use crate::wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
-use crate::wire::messages::describe_topic_partitions::DescribeTopicPartitionsRequest;
-use crate::wire::messages::describe_user_scram_credentials::{
-    DescribeUserScramCredentialsRequest, UserName,
-};
-use crate::wire::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
-use crate::wire::messages::list_config_resources::ListConfigResourcesRequest;
-use crate::wire::messages::list_transactions::ListTransactionsRequest;
-use crate::wire::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
-use crate::wire::resource_type::BROKER;
-use crate::wire::{ErrorCode, Response};
 
 #[test]
 fn acl_requests_report_the_missing_authorizer() {

@@ -1,13 +1,16 @@
 //! Older versions of requests: what they cannot ask for, and the errors that they get instead.
 
+use quipu_protocol::ids::TopicId;
+use quipu_protocol::record::batch::Codec;
+use quipu_protocol::record::{Batch, BatchBuilder};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::fetch::PartitionData;
+use quipu_protocol::wire::messages::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponse,
+};
+use quipu_protocol::wire::{ErrorCode, Records, Response};
+
 use super::{Rig, batch};
-use crate::ids::TopicId;
-use crate::record::batch::Codec;
-use crate::record::{Batch, BatchBuilder};
-use crate::time::Timestamp;
-use crate::wire::messages::fetch::PartitionData;
-use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use crate::wire::{ErrorCode, Records, Response};
 
 fn fetched(response: Response) -> PartitionData {
     let Response::Fetch(mut fetch) = response else { panic!("not an answer to Fetch") };

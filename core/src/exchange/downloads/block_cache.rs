@@ -9,10 +9,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::ids::LogId;
-use crate::storage::remote::object::{Block, ObjectIndex};
-use crate::storage::remote::segment::SegmentId;
-use crate::time::Instant;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::time::Instant;
+use quipu_storage::remote::object::{Block, ObjectIndex};
+use quipu_storage::remote::segment::SegmentId;
 
 /// The least memory that an entry counts. It bounds their number.
 const LEAST_BYTES: usize = 16 << 10;

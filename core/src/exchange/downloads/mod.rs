@@ -10,18 +10,18 @@ mod read_ahead;
 use std::ops::Range;
 use std::sync::Arc;
 
+use quipu_protocol::ids::{LogRange, Offset};
+use quipu_protocol::time::Instant;
+use quipu_replicas::Location;
 use quipu_step::interface::Input;
+use quipu_storage::error::ReadError;
+use quipu_storage::reader::Chunks;
+use quipu_storage::remote::object::{Block, BlockEntry, ObjectIndex, RemoteObject};
+use quipu_storage::remote::read::skip;
+use quipu_storage::remote::store::{ObjectStore, RemoteResult};
 
-use crate::broker::Location;
 use crate::exchange::downloads::block_cache::{BlockCache, Lookup, Need, Part, PartId};
 use crate::exchange::downloads::read_ahead::ReadAhead;
-use crate::ids::{LogRange, Offset};
-use crate::storage::error::ReadError;
-use crate::storage::reader::Chunks;
-use crate::storage::remote::object::{Block, BlockEntry, ObjectIndex, RemoteObject};
-use crate::storage::remote::read::skip;
-use crate::storage::remote::store::{ObjectStore, RemoteResult};
-use crate::time::Instant;
 
 /// The downloads of one broker. `W` is what wakes a caller.
 pub struct DownloadCache<W> {

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::ids::{LogId, Offset};
-use crate::time::Instant;
+use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::time::Instant;
 
 /// The blocks that are downloaded in advance for the fastest consumer.
 const MOST_BLOCKS: usize = 48;

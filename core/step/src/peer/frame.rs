@@ -6,12 +6,11 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_log::replica::messages::{ReplicaAnswer, ReplicaFetch};
+use quipu_metadata::bounds::LARGEST_BATCH;
 use quipu_protocol::record::batch::{BatchHeader, PREFIX_BYTES as BATCH_PREFIX};
 use quipu_protocol::record::{Batch, BatchError};
 
 use crate::peer::message::{LARGEST_FORWARDED, PeerMessage};
-
-pub use quipu_metadata::bounds::LARGEST_BATCH;
 
 /// The size of the length field before every frame.
 pub const PREFIX_BYTES: usize = 4;

@@ -477,23 +477,3 @@ fn parts<T: DeserializeOwned>(bytes: &[u8]) -> Result<Parts<'_, T>, HandshakeErr
     let (runs, rest) = postcard::take_from_bytes(rest).map_err(HandshakeError::Malformed)?;
     Ok((value, Some(runs), rest))
 }
-
-/// The former name of [`PeerIdentity`].
-#[deprecated(note = "renamed to `PeerIdentity`")]
-pub type Speaker = PeerIdentity;
-
-/// The former name of [`validate_hello`].
-#[deprecated(note = "renamed to `validate_hello`")]
-pub fn judge(hello: &Hello, me: &Me, expected: &BTreeSet<BrokerId>) -> Result<(), HandshakeError> {
-    validate_hello(hello, me, expected)
-}
-
-/// The former name of [`validate_welcome`].
-#[deprecated(note = "renamed to `validate_welcome`")]
-pub fn judge_welcome(welcome: &Welcome, me: &Me, to: BrokerId) -> Result<(), HandshakeError> {
-    validate_welcome(welcome, me, to)
-}
-
-/// The former name of [`MAX_HANDSHAKE_BYTES`].
-#[deprecated(note = "renamed to `MAX_HANDSHAKE_BYTES`")]
-pub const LONGEST_GREETING: usize = MAX_HANDSHAKE_BYTES;

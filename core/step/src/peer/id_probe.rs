@@ -31,18 +31,6 @@ pub fn answered(refusal: &str) -> Option<BrokerId> {
     rest.split_once(':')?.0.parse().ok().filter(|id| *id >= 0).map(BrokerId)
 }
 
-/// The former name of [`request`].
-#[deprecated(note = "renamed to `request`")]
-pub fn question(from: BrokerId) -> Hello {
-    request(from)
-}
-
-/// The former name of [`is_request`].
-#[deprecated(note = "renamed to `is_request`")]
-pub fn is_question(hello: &Hello) -> bool {
-    is_request(hello)
-}
-
 #[test]
 fn refusal_names_the_node_that_was_asked() {
     for id in [0, 7].map(BrokerId) {

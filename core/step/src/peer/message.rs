@@ -1,12 +1,12 @@
 //! The messages between brokers.
 
+use quipu_base::balancer::plan::DiskUsage;
 use quipu_base::caller::FormerUser;
 use quipu_base::config::BrokerConfig;
 use quipu_log::replica::isr::{NotChanged, Proposal};
 use quipu_log::replica::messages::{
     FetchResult, Incarnation, ReplicaAnswer, ReplicaFetch, ReplicaFlushed,
 };
-use quipu_metadata::cluster::balancer::plan::DiskUsage;
 use quipu_metadata::cluster::broker_registration::RegistrationRequest;
 use quipu_metadata::cluster::broker_settings::BrokerSettings;
 use quipu_metadata::cluster::clock_check::ClockVerdict;

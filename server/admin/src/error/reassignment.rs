@@ -2,8 +2,9 @@
 
 #![allow(missing_docs, reason = "the message of each error says what it is")]
 
+use quipu_base::text::list;
+
 use crate::error::BrokerError;
-use crate::text::list;
 
 /// The reason why replicas are not moved.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

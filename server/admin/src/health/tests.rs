@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::health::finding::UNREACHABLE;
+use quipu_base::health::observations::{BrokerView, QuorumView};
 use quipu_base::health::problem::Problem;
 use quipu_base::health::status::BrokerStatus;
 use quipu_client::{CallError, Failure};
@@ -13,11 +15,8 @@ use quipu_protocol::wire::messages::metadata::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 
-use super::finding::UNREACHABLE;
 use super::*;
 use crate::broker_reports::BrokerReport;
-use crate::brokers::BrokerView;
-use crate::cluster_view::QuorumView;
 use crate::error::QuorumError;
 
 /// The leader's clock.

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_base::config::balancer::BalancerMode;
 use quipu_base::health::finding::{MIN_INSYNC, partitions};
+use quipu_base::health::observations::BrokerView;
 use quipu_base::health::status::BrokerStatus;
+use quipu_base::text::counted;
 use quipu_protocol::wire::messages::describe_configs::DescribeConfigsResult;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
 use crate::balancer;
-use crate::brokers::BrokerView;
 use crate::cluster_view::ClusterView;
 use crate::configs::{ResourceKind, describe_one};
 use crate::connection::Connection;
@@ -17,7 +18,6 @@ use crate::error::AdminError;
 use crate::health::of_all_topics;
 use crate::log_sizes::log_dirs;
 use crate::production::finding::{Finding, Remedy, or_passed};
-use crate::text::counted;
 
 pub(super) const UNCLEAN: &str = "unclean.leader.election.enable";
 pub(super) const NO_COPY: &str = "remote.log.copy.disable";

@@ -1,6 +1,6 @@
 //! The result of a check, with the command that mends it.
 
-use crate::text::list;
+use quipu_base::text::list;
 
 /// How a check has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,11 +3,11 @@
 use quipu_base::config::balancer::BalancerMode;
 use quipu_base::config::remote::DELETE_DELAY;
 use quipu_base::health::code::Code;
+use quipu_base::text::{duration, size};
 
 use crate::production::facts::{Broker, Facts, NO_COPY};
 use crate::production::finding::{Finding, Level, Remedy, named, or_passed};
 use crate::production::replication::{REPLICAS, alter_each, topics};
-use crate::text::{duration, size};
 
 const SCRUB_INTERVAL: &str = "quipu.scrub.interval.ms";
 const UPLOAD_INTERVAL: &str = "quipu.remote.upload.interval.ms";

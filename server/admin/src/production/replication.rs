@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_base::health::finding::MIN_INSYNC;
+use quipu_base::text::counted;
 
 use crate::production::facts::{Broker, Facts, Topic, UNCLEAN};
 use crate::production::finding::{Finding, Level, Remedy, named, or_passed};
-use crate::text::counted;
 
 /// The replicas that a partition should have, and those that a write should wait for.
 pub(super) const REPLICAS: usize = 3;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use quipu_admin::text::counted;
+use quipu_base::text::counted;
 use serde_json::{Value, json};
 
 use super::findings::{Findings, Kind};

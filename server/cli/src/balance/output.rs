@@ -1,8 +1,8 @@
 //! Formats the status of the balancer.
 
 use quipu_admin::balancer::{self, Progress, numbers};
-use quipu_admin::text::{counted, list, size};
 use quipu_base::balancer::status::{BalancerStatus, BrokerStatus, MoveStatus};
+use quipu_base::text::{counted, list, size};
 use serde_json::{Value, json};
 
 use super::follow::bar;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_admin::connection::Connection;
 use quipu_admin::error::is_denial;
-use quipu_admin::text::counted;
+use quipu_base::text::counted;
 use quipu_client::{NewRecord, Outcome, Placed, Target, TopicPartition};
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;

@@ -3,7 +3,7 @@
 use quipu_admin::connection::Connection;
 use quipu_admin::reassignments::log_dirs::{self, BrokerDirs, DirMove, ReplicaDir};
 use quipu_admin::reassignments::progress::Partition;
-use quipu_admin::text::counted;
+use quipu_base::text::counted;
 use serde_json::{Value, json};
 
 use super::follow::Watch;

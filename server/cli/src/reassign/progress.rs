@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_admin::reassignments::placement::Move;
 use quipu_admin::reassignments::progress::{Partition, Reassignment};
-use quipu_admin::text::{counted, list, named};
+use quipu_base::text::{counted, list, named};
 use serde_json::{Value, json};
 
 use crate::table::table;

@@ -4,9 +4,9 @@ use std::io;
 use std::path::PathBuf;
 
 use quipu_client::TopicPartition;
+use quipu_http::url::{HttpUrl, UrlError};
 use quipu_protocol::ids::Offset;
 use quipu_registry_client::error::RegistryError;
-use quipu_registry_client::options::{HttpUrl, UrlError};
 use quipu_schemas::framing::SchemaId;
 use quipu_security::error::SecurityError;
 

@@ -5,8 +5,8 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use quipu_registry::languages::SchemaType;
 use quipu_registry_client::requests::{Reference, Schema};
-use quipu_schemas::SchemaType;
 use serde_json::Value;
 
 use super::error::SchemaError;

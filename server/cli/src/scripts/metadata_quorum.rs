@@ -1,7 +1,8 @@
 //! `kafka-metadata-quorum describe`: shows the leader and the replicas of the metadata log.
 
 use clap::{Args, Subcommand};
-use quipu_admin::cluster_view::{ClusterView, QuorumView};
+use quipu_admin::cluster_view::ClusterView;
+use quipu_base::health::observations::QuorumView;
 use quipu_protocol::ids::base64;
 use quipu_protocol::wire::messages::describe_quorum::ReplicaState;
 

@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use quipu_base::topic_names::is_internal;
 use quipu_protocol::record::Record;
+use quipu_registry_client::options::SchemaRegistry;
 use quipu_registry_client::requests::RegistryClient;
 use quipu_schemas::codec::{Codec, DecodedJson};
 use quipu_schemas::framing::{Framed, ID_HEADERS, SchemaId};
 use quipu_schemas::json_text;
 
 use crate::formats::{internal_topics, numbers};
-use crate::options::SchemaRegistry;
 use crate::view::text::shown;
 
 /// The most schemas that are kept.

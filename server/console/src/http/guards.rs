@@ -5,8 +5,7 @@ use std::net::IpAddr;
 use hyper::HeaderMap;
 use hyper::header::{COOKIE, HOST, HeaderName, ORIGIN};
 use hyper::http::uri::Authority;
-
-use crate::options::HttpUrl;
+use quipu_http::url::HttpUrl;
 
 /// Why a request is refused.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

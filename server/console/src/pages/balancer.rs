@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use quipu_admin::balancer::{self, Progress, numbers};
 use quipu_admin::error::AdminError;
-use quipu_admin::text::{list, size};
 use quipu_base::balancer::status::{BalancerStatus, BrokerStatus, MoveStatus};
 use quipu_base::config::balancer::BalancerMode;
+use quipu_base::text::{list, size};
 use quipu_protocol::wire::ErrorCode;
 
 use crate::error::ConsoleError;

@@ -173,7 +173,7 @@ fn members(visit: &Visit<'_>, view: &GroupView) -> Html {
     let pager = Pager::sorting(visit.params, "group", "members", all.len(), MEMBERS);
     let rows = pager.of(all).iter().map(|member| {
         let partitions =
-            assigned.get(member.member_id.as_str()).map(|it| quipu_admin::text::named(it));
+            assigned.get(member.member_id.as_str()).map(|it| quipu_base::text::named(it));
         vec![
             Cell::text(&member.client_id),
             Cell::code(member.client_host.trim_start_matches('/')),

@@ -1,10 +1,11 @@
 //! The login form.
 
+use quipu_registry_client::options::SchemaRegistry;
 use quipu_transport::security::Security;
 
 use crate::error::ConsoleError;
 use crate::http::params::{Params, url};
-use crate::options::{Logins, SchemaRegistry};
+use crate::options::Logins;
 use crate::pages::table;
 use crate::view::form::{Field, Form};
 

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use quipu_admin::brokers::BrokerView;
-use quipu_admin::cluster_view::QuorumView;
 use quipu_admin::error::{AdminError, QuorumError};
-use quipu_admin::text::size;
+use quipu_base::health::observations::{BrokerView, QuorumView};
 use quipu_base::health::verdict::describe_effects;
+use quipu_base::text::size;
 use quipu_protocol::wire::messages::describe_log_dirs::DescribeLogDirsResult;
 
 use crate::cluster::catalog::Catalog;

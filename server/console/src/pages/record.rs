@@ -2,7 +2,7 @@
 
 use askama::Template;
 use bytes::Bytes;
-use quipu_admin::text::size;
+use quipu_base::text::size;
 use quipu_protocol::record::RecordHeader;
 use quipu_schemas::json_text;
 
@@ -11,8 +11,7 @@ use crate::formats::decoder::{Decoded, FORMATS, Format};
 use crate::http::params::url;
 use crate::pages::records::transaction_badge;
 use crate::records::partition_scan::Stored;
-use crate::records::request;
-use crate::records::{cursor, dead_letters};
+use crate::records::{cursor, dead_letters, request};
 use crate::view::card::{Card, tile, tiles};
 use crate::view::html::Html;
 use crate::view::link::Link;

@@ -280,7 +280,7 @@ impl Row {
 
         let size = record.value.as_ref().map_or(0, Bytes::len) as i64;
         let decoder =
-            value.iter().map(|it| format!("{} · {}", it.decoder, quipu_admin::text::size(size)));
+            value.iter().map(|it| format!("{} · {}", it.decoder, quipu_base::text::size(size)));
         let about: Vec<String> = decoder.chain(headers(&record.headers)).collect();
         let of_key = || Some(format!("key: {}", key.as_ref()?.problem.as_ref()?));
         let problem = value.as_ref().and_then(|it| it.problem.clone()).or_else(of_key);

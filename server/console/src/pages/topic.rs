@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quipu_admin::configs::{ResourceKind, describe_one};
-use quipu_admin::text::size;
+use quipu_base::text::size;
 use quipu_client::TopicPartition;
 use quipu_protocol::wire::messages::describe_configs::DescribeConfigsResourceResult as Config;
 use quipu_protocol::wire::messages::metadata::MetadataResponseTopic;
@@ -72,7 +72,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
 
 fn partitions(topic: &MetadataResponseTopic, pager: &Pager, logs: &Logs) -> Html {
     let largest = logs.ends.keys().filter_map(|of| logs.records(of)).max().unwrap_or(0);
-    let list = |brokers: &[i32]| Cell::text(&quipu_admin::text::list(brokers).replace(',', ", "));
+    let list = |brokers: &[i32]| Cell::text(&quipu_base::text::list(brokers).replace(',', ", "));
 
     let rows = pager.of(&topic.partitions).iter().map(|partition| {
         let number = partition.partition_index.to_string();

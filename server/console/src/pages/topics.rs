@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quipu_admin::text::size;
+use quipu_base::text::size;
 use quipu_picture::picture::Condition;
 use quipu_protocol::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 

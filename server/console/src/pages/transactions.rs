@@ -76,7 +76,7 @@ fn open_row(visit: &Visit<'_>, state: &TransactionState) -> Vec<Cell> {
         Cell::figure(Some(state.producer_id)),
         Cell::figure(start.map(|start| milliseconds(moment::now().0 - start))),
         Cell::Text(milliseconds(state.transaction_timeout_ms.into())),
-        Cell::text(&quipu_admin::text::named(&partitions)),
+        Cell::text(&quipu_base::text::named(&partitions)),
         Cell::actions([abort]),
     ]
 }

@@ -56,7 +56,7 @@ pub(crate) fn count(number: impl ToString) -> String {
 
 /// Formats a count with a noun whose plural ends in s.
 pub(crate) fn counted(number: impl ToString, noun: &str) -> String {
-    quipu_admin::text::counted(count(number), noun)
+    quipu_base::text::counted(count(number), noun)
 }
 
 /// Formats a measured figure with about three digits: `0.5`, `12`, `3.4 k`, `1.2 M`.

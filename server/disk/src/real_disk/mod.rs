@@ -16,16 +16,16 @@ use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use quipu_core::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
-use quipu_core::time::Timestamp;
+use quipu_protocol::time::Timestamp;
+use quipu_storage::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
+use replaced_files::ReplacedFiles;
 use rustix::buffer::spare_capacity;
 use rustix::fs::{StatVfs, statvfs};
 use rustix::io::{Errno, pread, pwritev};
-
-use crate::{descriptors, platform, test_mode};
-use replaced_files::ReplacedFiles;
 use shared_sync::SharedSync;
 use sync::{SyncPool, Target};
+
+use crate::{descriptors, platform, test_mode};
 
 /// The most parts of one vectored write: the limit of Linux and macOS (`IOV_MAX`).
 const PARTS_A_WRITE: usize = 1024;

@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Mutex, PoisonError};
 
-use quipu_core::disk::DiskResult;
+use quipu_storage::disk::DiskResult;
 
 /// The turns of the threads that sync a file.
 pub(super) struct SharedSync {
@@ -43,7 +43,7 @@ mod tests {
     use std::sync::mpsc::channel;
     use std::thread;
 
-    use quipu_core::disk::{DiskError, DiskErrorKind};
+    use quipu_storage::disk::{DiskError, DiskErrorKind};
 
     use super::*;
 

@@ -4,11 +4,11 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use quipu_core::ids::{LeaderEpoch, LogId, LogRange, Offset, TopicId, WriteSequence};
-use quipu_core::record::{Batch, BatchBuilder};
-use quipu_core::storage::ops::{Recovered, StoreOp};
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
-use quipu_core::time::Timestamp;
+use quipu_protocol::ids::{LeaderEpoch, LogId, LogRange, Offset, TopicId, WriteSequence};
+use quipu_protocol::record::{Batch, BatchBuilder};
+use quipu_protocol::time::Timestamp;
+use quipu_storage::ops::{Recovered, StoreOp};
+use quipu_storage::{FreshIdentity, Store, StoreOptions};
 
 use super::RealDisk;
 

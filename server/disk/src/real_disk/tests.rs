@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use quipu_core::disk::{Disk, DiskErrorKind};
+use quipu_storage::disk::{Disk, DiskErrorKind};
 
 use super::{RealDisk, failed};
 

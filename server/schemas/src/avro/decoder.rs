@@ -213,8 +213,9 @@ impl<'a> Reader<'a> {
 
 #[cfg(test)]
 mod tests {
+    use quipu_registry::languages::{Resolved, SchemaType};
+
     use super::*;
-    use crate::{Resolved, SchemaType};
 
     fn read(schema: &str, bytes: &[u8]) -> Result<String, AvroError> {
         decode(

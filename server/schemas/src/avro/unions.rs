@@ -89,8 +89,9 @@ fn may_take(schema: &Model, branch: &Type, json: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use quipu_registry::languages::{Resolved, SchemaType};
+
     use crate::avro::{Model, decode, encode};
-    use crate::{Resolved, SchemaType};
 
     #[test]
     fn decoded_value_is_encoded_in_its_branch() {

@@ -12,7 +12,7 @@ use std::io;
 use bytes::Bytes;
 use futures::future::try_join;
 use quipu_cli::remote::AUDIT_CLIENT_ID;
-use quipu_core::wire::{Request, RequestHeader, decode_request};
+use quipu_protocol::wire::{Request, RequestHeader, decode_request};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -32,7 +32,7 @@ const RESERVED_BYTES: usize = 2 << 20;
 const PREFIX_BYTES: usize = 4;
 /// The clients that show, audit and control the cluster, and its schema registry. No fault strikes them.
 const SPARED: [&str; 4] =
-    [CLIENT_ID, AUDIT_CLIENT_ID, "quipu-console", quipu_registry_server::CLIENT_ID];
+    [CLIENT_ID, AUDIT_CLIENT_ID, "quipu-console", quipu_registry::interface::CLIENT_ID];
 
 /// A frame with its length, and when it has arrived.
 type Frame = (Instant, Bytes);

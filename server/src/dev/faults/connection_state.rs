@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::ids::{ProducerId, TopicId};
-use quipu_core::record::Batch;
-use quipu_core::wire::messages::share_fetch::FetchTopic;
-use quipu_core::wire::messages::{share_acknowledge, share_fetch};
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::ids::{ProducerId, TopicId};
+use quipu_protocol::record::Batch;
+use quipu_protocol::wire::messages::share_acknowledge;
+use quipu_protocol::wire::messages::share_fetch::{self, FetchTopic};
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 /// The errors of a whole share session. All others are those of its partitions.
 const OF_SHARE_SESSIONS: [ErrorCode; 5] = [

@@ -7,17 +7,19 @@ use quipu_admin::connection::Connection;
 use quipu_admin::error::BrokerError;
 use quipu_cli::entropy::entropy;
 use quipu_client::Target;
-use quipu_core::wire::consumer_protocol::{NEWEST, decode_subscription, encode_subscription};
-use quipu_core::wire::messages::consumer_group_describe::{ConsumerGroupDescribeRequest, Member};
-use quipu_core::wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
-use quipu_core::wire::messages::consumer_protocol::ConsumerProtocolSubscription;
-use quipu_core::wire::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
-use quipu_core::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
-use quipu_core::wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
-use quipu_core::wire::messages::share_group_describe::{self, ShareGroupDescribeRequest};
-use quipu_core::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
-use quipu_core::wire::messages::sync_group::SyncGroupRequest;
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::consumer_protocol::{NEWEST, decode_subscription, encode_subscription};
+use quipu_protocol::wire::messages::consumer_group_describe::{
+    ConsumerGroupDescribeRequest, Member,
+};
+use quipu_protocol::wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use quipu_protocol::wire::messages::consumer_protocol::ConsumerProtocolSubscription;
+use quipu_protocol::wire::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
+use quipu_protocol::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use quipu_protocol::wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
+use quipu_protocol::wire::messages::share_group_describe::{self, ShareGroupDescribeRequest};
+use quipu_protocol::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use quipu_protocol::wire::messages::sync_group::SyncGroupRequest;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 

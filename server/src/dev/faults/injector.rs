@@ -6,11 +6,11 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_admin::text::{counted, list};
 use quipu_admin::topics;
 use quipu_admin::transactions::{self, TransactionFilter};
+use quipu_base::text::{counted, list};
 use quipu_cli::entropy::entropy;
-use quipu_core::wire::ErrorCode;
+use quipu_protocol::wire::ErrorCode;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Instant, sleep_until};

@@ -6,13 +6,13 @@ use quipu_admin::elections::{self, ElectionType};
 use quipu_admin::error::BrokerError;
 use quipu_admin::reassignments::placement::Move;
 use quipu_admin::{reassignments, topics};
+use quipu_base::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
 use quipu_client::Target;
-use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
-use quipu_core::coordinator::partition_for;
-use quipu_core::wire::messages::find_coordinator::{
+use quipu_coordinators::coordinator::partition_for;
+use quipu_protocol::wire::messages::find_coordinator::{
     FindCoordinatorRequest, FindCoordinatorResponse,
 };
-use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
+use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
 use super::error::FaultError;
 use crate::dev::readiness::{AllBrokers, until};

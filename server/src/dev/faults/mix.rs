@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quipu_core::mix::mix;
+use quipu_protocol::mix::mix;
 
 use super::fault::{End, Fault};
 

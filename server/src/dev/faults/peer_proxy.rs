@@ -4,8 +4,8 @@ use std::io;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::try_join;
-use quipu_core::peer::handshake::{Hello, MAX_HANDSHAKE_BYTES};
-use quipu_core::peer::stream_prefix::FRONT;
+use quipu_step::peer::handshake::{Hello, MAX_HANDSHAKE_BYTES};
+use quipu_step::peer::stream_prefix::FRONT;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::channel;

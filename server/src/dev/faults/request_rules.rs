@@ -5,12 +5,14 @@ use std::fmt;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use quipu_admin::text::counted;
-use quipu_core::broker::{names_topic, refusal};
-use quipu_core::ids::TopicId;
-use quipu_core::wire::messages::fetch::PartitionData;
-use quipu_core::wire::{ApiKey, ErrorCode, Out, Request, RequestHeader, Response};
-use quipu_core::wire::{decode_response, encode_response};
+use quipu_base::text::counted;
+use quipu_protocol::ids::TopicId;
+use quipu_protocol::wire::messages::fetch::PartitionData;
+use quipu_protocol::wire::{
+    ApiKey, ErrorCode, Out, Request, RequestHeader, Response, decode_response, encode_response,
+};
+use quipu_step::authorization::refusals::refusal;
+use quipu_step::authorization::request_parts::names_topic;
 
 use super::connection_state::{ConnectionState, acknowledges};
 use super::error::FaultError;

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::cluster::balancer::state::{BalancerRecord, Reason};
-use quipu_core::cluster::image::MetadataImage;
-use quipu_core::cluster::partition::PartitionState;
-use quipu_core::cluster::records::MetadataRecord;
-use quipu_core::config::balancer::{BalancerConfig, BalancerMode};
-use quipu_core::ids::{BrokerId, LogId};
+use quipu_base::balancer::reasons::Reason;
+use quipu_base::config::balancer::{BalancerConfig, BalancerMode};
+use quipu_metadata::cluster::balancer::state::BalancerRecord;
+use quipu_metadata::cluster::image::MetadataImage;
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_protocol::ids::{BrokerId, LogId};
 
 use super::{FEW_AT_ONCE, HEALS_LATE, KEEPS_REPLICAS, OPERATORS_FIRST, RESTARTS_MOVE_NOTHING};
 use crate::claims::Verdict;

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::cluster::image::MetadataImage;
-use quipu_core::cluster::partition::PartitionState;
-use quipu_core::ids::{BrokerId, LogId};
+use quipu_metadata::cluster::image::MetadataImage;
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_protocol::ids::{BrokerId, LogId};
 
 use super::decisions::{is_open, rack_of, racks};
 

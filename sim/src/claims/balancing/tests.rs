@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::cluster::balancer::state::{BalancerRecord, Exclusion, Reason};
-use quipu_core::cluster::partition::PartitionChange;
-use quipu_core::cluster::records::MetadataRecord;
-use quipu_core::cluster::registered_broker::PeerAddress;
-use quipu_core::config::BrokerConfig;
-use quipu_core::ids::{BrokerId, LogId, Offset, TopicId};
+use quipu_base::balancer::reasons::{Exclusion, Reason};
+use quipu_base::config::BrokerConfig;
+use quipu_metadata::cluster::balancer::state::BalancerRecord;
+use quipu_metadata::cluster::partition::PartitionChange;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_metadata::cluster::registered_broker::PeerAddress;
+use quipu_protocol::ids::{BrokerId, LogId, Offset, TopicId};
 
 use super::decisions::Decisions;
 use super::outcome::Outcome;

@@ -1,9 +1,8 @@
 //! Reads the messages of the logins of simulated clients, without the broker's SASL code.
 
 use bytes::Bytes;
-use quipu_core::exchange::sasl::FrameAction;
-use quipu_core::wire;
-use quipu_core::wire::{ApiKey, Request, Response};
+use quipu_base::sasl::FrameAction;
+use quipu_protocol::wire::{self, ApiKey, Request, Response};
 
 /// The name and the password with which a client logs in.
 #[derive(Clone, Debug)]

@@ -11,12 +11,12 @@ mod testing;
 mod throttles_need_a_cause;
 
 use bytes::Bytes;
-use quipu_core::caller::Client;
-use quipu_core::exchange::sasl::FrameAction;
-use quipu_core::ids::ConnId;
-use quipu_core::security::state::SecurityState;
-use quipu_core::time::Instant;
-use quipu_core::wire::Response;
+use quipu_base::caller::Client;
+use quipu_base::sasl::FrameAction;
+use quipu_base::security::state::SecurityState;
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::Response;
 
 use super::load::Named;
 

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::ids::ConnId;
-use quipu_core::security::state::SecurityState;
+use quipu_base::security::state::SecurityState;
+use quipu_protocol::ids::ConnId;
 
-use super::login_messages::{Identity, Message};
-use super::{ConnectionClaim, Finding, Spot, Traffic, login_messages};
+use super::login_messages::{self, Identity, Message};
+use super::{ConnectionClaim, Finding, Spot, Traffic};
 use crate::accounts;
 use crate::claims::load::Named;
 
@@ -103,9 +103,9 @@ impl ConnectionClaim for PasswordsDecide {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::exchange::sasl::FrameAction;
-    use quipu_core::security::scram::Scram;
-    use quipu_core::security::state::SecurityRecord;
+    use quipu_base::sasl::FrameAction;
+    use quipu_base::security::scram::Scram;
+    use quipu_base::security::state::SecurityRecord;
 
     use super::*;
     use crate::claims::connections::testing::{Bench, accepted, handshake, message, refused};

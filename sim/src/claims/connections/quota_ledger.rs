@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::caller::Client;
-use quipu_core::security::quotas::{Entity, Name, QuotaType};
-use quipu_core::time::Instant;
-use quipu_core::wire::{ApiKey, Records, Response};
+use quipu_base::caller::Client;
+use quipu_base::security::quotas::{Entity, Name, QuotaType};
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::{ApiKey, Records, Response};
 
 use super::login_messages::is_of;
 use super::{Spot, Traffic};

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::caller::Client;
-use quipu_core::ids::ConnId;
-use quipu_core::time::Instant;
+use quipu_base::caller::Client;
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::time::Instant;
 
 use super::quota_ledger::{self, Account, Ledger, Use};
 use super::{ConnectionClaim, Finding, Spot, Traffic};
@@ -80,7 +80,7 @@ impl ConnectionClaim for QuotasBoundClients {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::security::quotas::QuotaType;
+    use quipu_base::security::quotas::QuotaType;
 
     use super::*;
     use crate::claims::connections::testing::{Bench, fetch, fetched, produce};

@@ -4,12 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::exchange::sasl::FrameAction;
-use quipu_core::ids::ConnId;
-use quipu_core::time::Instant;
+use quipu_base::sasl::FrameAction;
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::time::Instant;
 
-use super::login_messages::Message;
-use super::{ConnectionClaim, Finding, Spot, Traffic, login_messages};
+use super::login_messages::{self, Message};
+use super::{ConnectionClaim, Finding, Spot, Traffic};
 use crate::claims::load::Named;
 
 /// The claim.

@@ -1,19 +1,19 @@
 //! Traffic for the tests of the claims about connections.
 
 use bytes::Bytes;
-use quipu_core::caller::Client;
-use quipu_core::exchange::replies::OpenRequest;
-use quipu_core::exchange::sasl::FrameAction;
-use quipu_core::ids::ConnId;
-use quipu_core::security::quotas::{Entity, Name, QuotaType, Rate};
-use quipu_core::security::state::{SecurityRecord, SecurityState};
-use quipu_core::time::Instant;
-use quipu_core::wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
-use quipu_core::wire::messages::sasl_authenticate::{
+use quipu_base::caller::Client;
+use quipu_base::request::OpenRequest;
+use quipu_base::sasl::FrameAction;
+use quipu_base::security::quotas::{Entity, Name, QuotaType, Rate};
+use quipu_base::security::state::{SecurityRecord, SecurityState};
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
+use quipu_protocol::wire::messages::sasl_authenticate::{
     SaslAuthenticateRequest, SaslAuthenticateResponse,
 };
-use quipu_core::wire::messages::sasl_handshake::SaslHandshakeRequest;
-use quipu_core::wire::{Records, Response};
+use quipu_protocol::wire::messages::sasl_handshake::SaslHandshakeRequest;
+use quipu_protocol::wire::{Records, Response};
 
 use super::{ConnectionClaim, Finding, Spot, Traffic};
 use crate::world::logins::encode;

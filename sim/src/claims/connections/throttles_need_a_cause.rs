@@ -57,7 +57,7 @@ impl ConnectionClaim for ThrottlesNeedACause {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::security::quotas::QuotaType;
+    use quipu_base::security::quotas::QuotaType;
 
     use super::*;
     use crate::claims::connections::testing::{Bench, fetch, fetched, produce};

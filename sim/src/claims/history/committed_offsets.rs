@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::topic_names::GROUP_OFFSETS;
 use quipu_client::TopicPartition;
-use quipu_core::cluster::topic_names::GROUP_OFFSETS;
 
 use crate::claims::Verdict;
 use crate::history::{Commit, Fate, History, Poll, Sighting};

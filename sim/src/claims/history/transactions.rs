@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
+use quipu_base::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
 
 use crate::claims::Verdict;
 use crate::history::{CommittedRead, Fate, History, Transaction};

@@ -1,6 +1,6 @@
 //! B1: the bytes that wait for a disk stay within the documented limits, however slow it is.
 
-use quipu_core::broker::bounds::Bounds;
+use quipu_metadata::bounds::Bounds;
 
 use super::Named;
 use crate::claims::Verdict;

@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Effect, Input};
-use quipu_core::ids::{LaneId, LogId, WriteSequence};
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::time::Instant;
+use quipu_protocol::ids::{LaneId, LogId, WriteSequence};
+use quipu_protocol::time::Instant;
+use quipu_step::interface::{Effect, Input};
+use quipu_storage::ops::StoreOp;
 
 use super::Named;
 use crate::claims::{Claim, Verdict};

@@ -1,8 +1,8 @@
 //! B5: a round costs a constant number of syncs in series, however many logs it writes, rolls,
 //! trims, truncates or creates.
 
-use quipu_core::ids::WriteSequence;
-use quipu_core::storage::ops::StoreOp;
+use quipu_protocol::ids::WriteSequence;
+use quipu_storage::ops::StoreOp;
 
 use super::Named;
 use crate::claims::Verdict;

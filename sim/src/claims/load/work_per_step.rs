@@ -5,9 +5,9 @@
 //! so unused allowance is saved, up to a few passes over all partitions. A change of the metadata
 //! may concern all of them.
 
-use quipu_core::broker::interface::{Effect, Input, Note, Request};
-use quipu_core::ids::LogId;
-use quipu_core::peer::message::PeerMessage;
+use quipu_protocol::ids::LogId;
+use quipu_step::interface::{Effect, Input, Note, Request};
+use quipu_step::peer::message::PeerMessage;
 
 use super::Named;
 use crate::claims::Verdict;

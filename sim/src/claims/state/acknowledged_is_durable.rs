@@ -1,9 +1,9 @@
 //! S10: when a produce request is acknowledged, its records would survive a power loss at that
 //! instant.
 
-use quipu_core::broker::interface::Effect;
-use quipu_core::ids::LogId;
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire::{ErrorCode, Response};
+use quipu_step::interface::Effect;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
@@ -59,11 +59,11 @@ impl Claim for AcknowledgedIsDurable {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quipu_core::disk::Disk;
-    use quipu_core::ids::{LeaderEpoch, Offset, TopicId};
-    use quipu_core::record::{Batch, BatchBuilder};
-    use quipu_core::storage::ops::StoreOp;
-    use quipu_core::time::Timestamp;
+    use quipu_protocol::ids::{LeaderEpoch, Offset, TopicId};
+    use quipu_protocol::record::{Batch, BatchBuilder};
+    use quipu_protocol::time::Timestamp;
+    use quipu_storage::disk::Disk;
+    use quipu_storage::ops::StoreOp;
 
     use super::*;
     use crate::disk::SimDisk;
@@ -97,8 +97,8 @@ mod tests {
     fn append(batch: Batch) -> Effect {
         let op = StoreOp::Append { log: LOG, batches: vec![batch], roll: false };
         Effect::Store {
-            lane: quipu_core::ids::LaneId(0),
-            mark: quipu_core::ids::WriteSequence(1),
+            lane: quipu_protocol::ids::LaneId(0),
+            mark: quipu_protocol::ids::WriteSequence(1),
             op,
         }
     }

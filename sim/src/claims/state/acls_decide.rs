@@ -5,14 +5,15 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::caller::Caller;
+use quipu_base::security::acl::Operation::{self, *};
+use quipu_base::security::acl::ResourceType::{self, *};
+use quipu_base::security::acl::{Acl, CLUSTER, PatternType, Permission};
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Request};
-use quipu_core::ids::Offset;
-use quipu_core::security::acl::Operation::{self, *};
-use quipu_core::security::acl::ResourceType::{self, *};
-use quipu_core::security::acl::{Acl, CLUSTER, PatternType, Permission};
-use quipu_core::time::Instant;
-use quipu_core::wire::{ErrorCode, Request as Api, Response};
+use quipu_protocol::ids::Offset;
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::{ErrorCode, Request as Api, Response};
+use quipu_step::interface::{Effect, Input, Request};
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;

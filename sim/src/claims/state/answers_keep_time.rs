@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::caller::Caller;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Request};
-use quipu_core::ids::ConnId;
-use quipu_core::wire::{self, Response};
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::wire::{self, Response};
+use quipu_step::interface::{Effect, Input, Request};
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
@@ -109,7 +110,9 @@ impl Connection {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
+    use quipu_protocol::wire::messages::fetch::{
+        FetchResponse, FetchableTopicResponse, PartitionData,
+    };
 
     use super::*;
 

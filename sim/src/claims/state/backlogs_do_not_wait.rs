@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use quipu_base::caller::Caller;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Request};
-use quipu_core::ids::LogId;
-use quipu_core::storage::compaction::progress::CleanerOrder;
-use quipu_core::wire;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire;
+use quipu_step::interface::{Effect, Input, Request};
+use quipu_storage::compaction::progress::CleanerOrder;
 
 use crate::batch::Written;
 use crate::claims::{Claim, Verdict};

@@ -1,9 +1,9 @@
 //! P13: no checkpoint follows the one of an orderly shutdown. It would make the next start recover
 //! logs again.
 
-use quipu_core::broker::interface::Effect;
-use quipu_core::ids::LaneId;
-use quipu_core::storage::ops::StoreOp;
+use quipu_protocol::ids::LaneId;
+use quipu_step::interface::Effect;
+use quipu_storage::ops::StoreOp;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;

@@ -1,7 +1,7 @@
 //! M1: the committed part of the metadata log is the same on all brokers, byte for byte.
 
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::ids::LogId;
+use quipu_protocol::ids::LogId;
+use quipu_step::interface::{Effect, Note};
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::broker::interface::Effect;
-use quipu_core::cluster::topic_names::CLUSTER_METADATA;
-use quipu_core::ids::LogId;
-use quipu_core::storage::ops::{Recovered, StoreOp};
+use quipu_base::topic_names::CLUSTER_METADATA;
+use quipu_protocol::ids::LogId;
+use quipu_step::interface::Effect;
+use quipu_storage::ops::{Recovered, StoreOp};
 
 use crate::batch::Written;
 use crate::claims::{Claim, Verdict};
@@ -145,8 +145,9 @@ pub(crate) fn same(id: LogId, model: &LogModel, start: i64, now: &[Written]) -> 
 
 #[cfg(test)]
 mod tests {
+    use quipu_protocol::ids::TopicId;
+
     use super::*;
-    use quipu_core::ids::TopicId;
 
     const LOG: LogId = LogId { topic: TopicId([1; 16]), partition: 0 };
 

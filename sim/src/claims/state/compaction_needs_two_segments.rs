@@ -1,8 +1,8 @@
 //! S29: compaction needs room for two segments at most, however large the log is.
 
-use quipu_core::broker::interface::Effect;
-use quipu_core::storage::compaction::progress::CleanerOrder;
-use quipu_core::storage::ops::StoreOp;
+use quipu_step::interface::Effect;
+use quipu_storage::compaction::progress::CleanerOrder;
+use quipu_storage::ops::StoreOp;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::Input;
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::message::PeerMessage;
-use quipu_core::quorum::messages::{Body, QuorumRequest};
+use quipu_metadata::quorum::messages::{Body, QuorumRequest};
+use quipu_protocol::ids::BrokerId;
+use quipu_step::interface::Input;
+use quipu_step::peer::message::PeerMessage;
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::scene::Scene;

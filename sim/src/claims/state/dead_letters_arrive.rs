@@ -5,16 +5,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::caller::Caller;
+use quipu_base::topic_names::{CLUSTER_METADATA, GROUP_OFFSETS, SHARE_STATE};
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Note, Request};
-use quipu_core::cluster::topic_names::{CLUSTER_METADATA, GROUP_OFFSETS, SHARE_STATE};
-use quipu_core::ids::LogId;
-use quipu_core::record::Batch;
-use quipu_core::record::iter::{Record, Records};
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::wire::messages::describe_share_group_offsets::DescribeShareGroupOffsetsResponse;
-use quipu_core::wire::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
-use quipu_core::wire::{self, Response};
+use quipu_protocol::ids::LogId;
+use quipu_protocol::record::Batch;
+use quipu_protocol::record::iter::{Record, Records};
+use quipu_protocol::wire::messages::describe_share_group_offsets::DescribeShareGroupOffsetsResponse;
+use quipu_protocol::wire::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
+use quipu_protocol::wire::{self, Response};
+use quipu_step::interface::{Effect, Input, Note, Request};
+use quipu_storage::ops::StoreOp;
 
 use crate::claims::{Claim, Verdict};
 use crate::history::COMPACTED;

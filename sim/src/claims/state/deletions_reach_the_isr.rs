@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::broker::interface::Effect;
-use quipu_core::ids::LogId;
-use quipu_core::wire::Response;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire::Response;
+use quipu_step::interface::Effect;
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_partitions::place;

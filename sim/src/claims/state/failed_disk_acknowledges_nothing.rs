@@ -4,13 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::caller::Caller;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Request};
-use quipu_core::ids::LogId;
-use quipu_core::storage::lanes::METADATA_DIR;
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::wire::Response;
-use quipu_core::wire::messages::produce::PartitionProduceResponse;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::messages::produce::PartitionProduceResponse;
+use quipu_step::interface::{Effect, Input, Request};
+use quipu_storage::lanes::METADATA_DIR;
+use quipu_storage::ops::StoreOp;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
@@ -152,9 +153,11 @@ fn acknowledges(response: &Response, below: impl Fn(&str, i32) -> i64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::wire::ErrorCode;
-    use quipu_core::wire::messages::delete_topics::{DeletableTopicResult, DeleteTopicsResponse};
-    use quipu_core::wire::messages::produce::{ProduceResponse, TopicProduceResponse};
+    use quipu_protocol::wire::ErrorCode;
+    use quipu_protocol::wire::messages::delete_topics::{
+        DeletableTopicResult, DeleteTopicsResponse,
+    };
+    use quipu_protocol::wire::messages::produce::{ProduceResponse, TopicProduceResponse};
 
     use super::*;
 
@@ -167,7 +170,7 @@ mod tests {
     fn success_after_a_disk_failure_breaks_the_claim() {
         assert!(acknowledges(&deleted(ErrorCode::NONE), |_, _| 0));
         assert!(!acknowledges(&deleted(ErrorCode::KAFKA_STORAGE_ERROR), |_, _| 0));
-        let heartbeat = quipu_core::wire::messages::heartbeat::HeartbeatResponse::default();
+        let heartbeat = quipu_protocol::wire::messages::heartbeat::HeartbeatResponse::default();
         assert!(!acknowledges(&heartbeat.into(), |_, _| 0), "nothing is written for it");
     }
 

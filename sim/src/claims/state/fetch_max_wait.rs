@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::caller::Caller;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Request};
-use quipu_core::wire::messages::fetch::{FetchResponse, PartitionData};
-use quipu_core::wire::records::Records;
-use quipu_core::wire::{self, Response};
+use quipu_protocol::wire::messages::fetch::{FetchResponse, PartitionData};
+use quipu_protocol::wire::records::Records;
+use quipu_protocol::wire::{self, Response};
+use quipu_step::interface::{Effect, Input, Request};
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
@@ -132,9 +133,9 @@ fn is_empty(fetch: &FetchResponse) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::ids::ConnId;
-    use quipu_core::wire::ErrorCode;
-    use quipu_core::wire::messages::fetch::{FetchableTopicResponse, PartitionData};
+    use quipu_protocol::ids::ConnId;
+    use quipu_protocol::wire::ErrorCode;
+    use quipu_protocol::wire::messages::fetch::{FetchableTopicResponse, PartitionData};
 
     use super::*;
 

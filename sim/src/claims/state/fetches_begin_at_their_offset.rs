@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::caller::Caller;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Request};
-use quipu_core::wire::messages::fetch::{FetchResponse, FetchTopic};
-use quipu_core::wire::{self, Records, Response};
+use quipu_protocol::wire::messages::fetch::{FetchResponse, FetchTopic};
+use quipu_protocol::wire::{self, Records, Response};
+use quipu_step::interface::{Effect, Input, Request};
 
 use crate::batch;
 use crate::claims::{Claim, Verdict};
@@ -96,10 +97,10 @@ fn first_end(records: &Records) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quipu_core::ids::{LeaderEpoch, Offset};
-    use quipu_core::record::BatchBuilder;
-    use quipu_core::time::Timestamp;
-    use quipu_core::wire::messages::fetch::{
+    use quipu_protocol::ids::{LeaderEpoch, Offset};
+    use quipu_protocol::record::BatchBuilder;
+    use quipu_protocol::time::Timestamp;
+    use quipu_protocol::wire::messages::fetch::{
         FetchPartition, FetchableTopicResponse, PartitionData,
     };
 

@@ -1,8 +1,8 @@
 //! S6: the ISR is a subset of the replicas, without fenced brokers, and the leader is in it. No
 //! replica is on a dedicated controller.
 
-use quipu_core::cluster::partition::PartitionState;
-use quipu_core::ids::BrokerId;
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_protocol::ids::BrokerId;
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::scene::Scene;

@@ -2,9 +2,9 @@
 //! it joins the ISR (`StrongIsr` in Kafka's TLA+ specification). So has every eligible leader
 //! replica (KIP-966) when they are committed, and none stays eligible with a new, empty disk.
 
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::cluster::partition::PartitionState;
-use quipu_core::ids::{BrokerId, LogId};
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_protocol::ids::{BrokerId, LogId};
+use quipu_step::interface::{Effect, Note};
 
 use crate::batch::Written;
 use crate::claims::{Claim, Cluster, Verdict};
@@ -170,7 +170,7 @@ fn has(
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::ids::TopicId;
+    use quipu_protocol::ids::TopicId;
 
     use super::*;
     use crate::committed_metadata::CommittedMetadata;

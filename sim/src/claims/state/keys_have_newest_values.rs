@@ -9,19 +9,18 @@ mod tombstone_ages;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use keyed_records::{Change, KeyedBatch, Outcomes};
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Effect, Input};
-use quipu_core::ids::LaneId;
-use quipu_core::ids::{LeaderEpoch, LogId, Offset, WriteSequence};
-use quipu_core::storage::ops::{Recovered, StoreOp};
+use quipu_protocol::ids::{LaneId, LeaderEpoch, LogId, Offset, WriteSequence};
+use quipu_step::interface::{Effect, Input};
+use quipu_storage::ops::{Recovered, StoreOp};
+use tombstone_ages::TombstoneAges;
 
 use crate::claims::{Claim, Verdict};
 use crate::coverage::sometimes;
 use crate::disk::SimDisk;
 use crate::log_model::{self, BrokerModel};
 use crate::scene::Scene;
-use keyed_records::{Change, KeyedBatch, Outcomes};
-use tombstone_ages::TombstoneAges;
 
 /// The claim.
 pub struct KeysHaveNewestValues {

@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use memchr::memmem;
+use quipu_base::topic_names::SHARE_STATE;
 use quipu_client::TopicPartition;
-use quipu_core::broker::interface::{Effect, Input, Note, Request};
-use quipu_core::cluster::image::Topic;
-use quipu_core::cluster::topic_names::SHARE_STATE;
-use quipu_core::ids::LogId;
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::wire;
+use quipu_metadata::cluster::image::Topic;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire;
+use quipu_step::interface::{Effect, Input, Note, Request};
+use quipu_storage::ops::StoreOp;
 
 use super::retention_and_delete_records::{Keep, note_request};
 use crate::batch::{self, Written};
@@ -296,7 +296,7 @@ fn has_expired(topic: &Topic, now_ms: i64, batch: &Written) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::storage::disk::Disk;
+    use quipu_storage::disk::Disk;
 
     use super::*;
 

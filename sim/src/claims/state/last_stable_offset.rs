@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::ids::LogId;
-use quipu_core::storage::ops::{Recovered, StoreOp};
+use quipu_protocol::ids::LogId;
+use quipu_step::interface::{Effect, Note};
+use quipu_storage::ops::{Recovered, StoreOp};
 
 use crate::batch::Written;
 use crate::claims::{Claim, Verdict};

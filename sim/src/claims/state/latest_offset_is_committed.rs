@@ -1,11 +1,12 @@
 //! S24: the latest offset that a leader returns for ListOffsets is not below what is committed
 //! (KIP-207). With `read_committed`, it is not below the first record of an open transaction.
 
+use quipu_base::caller::Caller;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Request};
-use quipu_core::ids::LogId;
-use quipu_core::wire::messages::list_offsets::ListOffsetsRequest;
-use quipu_core::wire::{self, ErrorCode, Response};
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire::messages::list_offsets::ListOffsetsRequest;
+use quipu_protocol::wire::{self, ErrorCode, Response};
+use quipu_step::interface::{Effect, Input, Request};
 
 use super::last_stable_offset::last_stable;
 use crate::claims::{Claim, Cluster, Verdict};
@@ -103,8 +104,8 @@ fn not_below(
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::cluster::partition::PartitionState;
-    use quipu_core::ids::{BrokerId, LeaderEpoch};
+    use quipu_metadata::cluster::partition::PartitionState;
+    use quipu_protocol::ids::{BrokerId, LeaderEpoch};
 
     use super::*;
     use crate::batch::Written;

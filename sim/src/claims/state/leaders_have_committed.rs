@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::ids::LogId;
+use quipu_protocol::ids::LogId;
+use quipu_step::interface::{Effect, Note};
 
 use crate::batch::Written;
 use crate::claims::{Claim, Cluster, Verdict};

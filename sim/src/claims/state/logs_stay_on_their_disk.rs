@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::broker::interface::Effect;
-use quipu_core::ids::{BrokerId, LogDirId, LogId};
-use quipu_core::storage::ops::{Recovered, StoreOp};
-use quipu_core::storage::placement::LogDirState;
+use quipu_protocol::ids::{BrokerId, LogDirId, LogId};
+use quipu_step::interface::Effect;
+use quipu_storage::ops::{Recovered, StoreOp};
+use quipu_storage::placement::LogDirState;
 
 use crate::claims::{Claim, Verdict};
 use crate::disk::SimDisk;

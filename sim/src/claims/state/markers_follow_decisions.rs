@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::cluster::topic_names::TRANSACTION_STATE;
-use quipu_core::ids::LogId;
-use quipu_core::record::control::{Marker, Outcome};
-use quipu_core::record::{Batch, Records};
-use quipu_core::storage::ops::StoreOp;
+use quipu_base::topic_names::TRANSACTION_STATE;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::record::control::{Marker, Outcome};
+use quipu_protocol::record::{Batch, Records};
+use quipu_step::interface::{Effect, Note};
+use quipu_storage::ops::StoreOp;
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::scene::Scene;
@@ -108,9 +108,9 @@ fn decides_to_commit(value: &[u8]) -> Option<Producer> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quipu_core::ids::{LeaderEpoch, Offset};
-    use quipu_core::record::BatchBuilder;
-    use quipu_core::time::Timestamp;
+    use quipu_protocol::ids::{LeaderEpoch, Offset};
+    use quipu_protocol::record::BatchBuilder;
+    use quipu_protocol::time::Timestamp;
 
     use super::*;
 

@@ -1,13 +1,13 @@
 //! M4: metadata is committed only once a majority has it on disk, up to a record of the leader's
 //! own epoch. It then stays committed.
 
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::cluster::topic_names::CLUSTER_METADATA;
-use quipu_core::ids::LogId;
-use quipu_core::peer::message::PeerMessage;
-use quipu_core::quorum::conflict::Conflict;
-use quipu_core::quorum::messages::{Body, QuorumRequest};
-use quipu_core::storage::ops::StoreOp;
+use quipu_base::topic_names::CLUSTER_METADATA;
+use quipu_metadata::quorum::conflict::Conflict;
+use quipu_metadata::quorum::messages::{Body, QuorumRequest};
+use quipu_protocol::ids::LogId;
+use quipu_step::interface::{Effect, Note};
+use quipu_step::peer::message::PeerMessage;
+use quipu_storage::ops::StoreOp;
 
 use crate::batch::Written;
 use crate::claims::{Claim, Cluster, Verdict};
@@ -239,7 +239,7 @@ fn is_elected(metadata: &CommittedMetadata, log: &LogModel, epoch: i32) -> Verdi
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::ids::{BrokerId, LeaderEpoch, Offset};
+    use quipu_protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
     use super::*;
 

@@ -3,18 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::cluster::image::MetadataImage;
-use quipu_core::cluster::records::{ConfigOwner, MetadataRecord};
-use quipu_core::ids::{BrokerId, LogId, TopicId};
-use quipu_core::record::{Batch, Records};
-use quipu_core::security::quotas::{Entity, QuotaType, Rate};
-use quipu_core::security::scram::{Credential, Scram};
-use quipu_core::security::state::SecurityRecord;
-use quipu_core::storage::ops::{Recovered, StoreOp};
+use quipu_base::security::quotas::{Entity, QuotaType, Rate};
+use quipu_base::security::scram::{Credential, Scram};
+use quipu_base::security::state::SecurityRecord;
+use quipu_metadata::cluster::image::MetadataImage;
+use quipu_metadata::cluster::records::{ConfigOwner, MetadataRecord};
+use quipu_protocol::ids::{BrokerId, LogId, TopicId};
+use quipu_protocol::record::{Batch, Records};
+use quipu_step::interface::{Effect, Note};
+use quipu_storage::ops::{Recovered, StoreOp};
 
-use crate::batch;
-use crate::batch::Written;
+use crate::batch::{self, Written};
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
 use crate::disk::SimDisk;
@@ -343,7 +342,7 @@ fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
 /// Returns the same state as a metadata image has it. The configs of unregistered brokers are looked
 /// up by their owners in `expected`.
 fn of_image(image: &MetadataImage, expected: &Fold) -> Fold {
-    let topic = |t: &quipu_core::cluster::image::Topic| Topic {
+    let topic = |t: &quipu_metadata::cluster::image::Topic| Topic {
         name: t.name.clone(),
         configs: t.configs.clone(),
         partitions: t
@@ -381,8 +380,8 @@ fn same(fold: &Fold, image: &Fold) -> Verdict {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::record::BatchBuilder;
-    use quipu_core::time::Timestamp;
+    use quipu_protocol::record::BatchBuilder;
+    use quipu_protocol::time::Timestamp;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! S7: nothing is committed while the ISR is smaller than `min.insync.replicas` (KIP-966).
 
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::ids::LogId;
+use quipu_protocol::ids::LogId;
+use quipu_step::interface::{Effect, Note};
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::scene::Scene;

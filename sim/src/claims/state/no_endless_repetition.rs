@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::ids::{BrokerId, Offset};
-use quipu_core::peer::message::PeerMessage;
-use quipu_core::replica::messages::FetchResult;
+use quipu_log::replica::messages::FetchResult;
+use quipu_protocol::ids::{BrokerId, Offset};
+use quipu_step::interface::{Effect, Note};
+use quipu_step::peer::message::PeerMessage;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;

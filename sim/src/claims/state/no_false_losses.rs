@@ -1,8 +1,8 @@
 //! P14: a start reports lost records only for a log whose disk has lost some. A false report makes
 //! elections wait for brokers that may never return.
 
-use quipu_core::ids::LogId;
-use quipu_core::storage::ops::{Recovered, RecoveredLog, TailKind};
+use quipu_protocol::ids::LogId;
+use quipu_storage::ops::{Recovered, RecoveredLog, TailKind};
 
 use crate::claims::{Claim, Verdict};
 use crate::coverage::sometimes;

@@ -6,12 +6,13 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::caller::Caller;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Produce, Request};
-use quipu_core::ids::{LogId, ProducerId};
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::wire::messages::produce::ProduceResponse;
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::ids::{LogId, ProducerId};
+use quipu_protocol::wire::messages::produce::ProduceResponse;
+use quipu_protocol::wire::{ErrorCode, Response};
+use quipu_step::interface::{Effect, Input, Produce, Request};
+use quipu_storage::ops::StoreOp;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
@@ -222,8 +223,8 @@ impl Lanes {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::ids::ConnId;
-    use quipu_core::wire::messages::produce::{PartitionProduceResponse, TopicProduceResponse};
+    use quipu_protocol::ids::ConnId;
+    use quipu_protocol::wire::messages::produce::{PartitionProduceResponse, TopicProduceResponse};
 
     use super::*;
 

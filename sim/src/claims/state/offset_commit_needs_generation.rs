@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::caller::Caller;
+use quipu_coordinators::group::GroupView;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Request};
-use quipu_core::group::GroupView;
-use quipu_core::wire::messages::offset_commit::OffsetCommitRequest;
-use quipu_core::wire::{self, ErrorCode, Response};
+use quipu_protocol::wire::messages::offset_commit::OffsetCommitRequest;
+use quipu_protocol::wire::{self, ErrorCode, Response};
+use quipu_step::interface::{Effect, Input, Request};
 
 use crate::claims::state::one_group_member_per_partition::partitions;
 use crate::claims::{Claim, Verdict};
@@ -110,7 +111,7 @@ fn may_commit(groups: &[GroupView], commit: &OffsetCommitRequest) -> Verdict {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quipu_core::group::MemberView;
+    use quipu_coordinators::group::MemberView;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::quorum::conflict::Conflict;
+use quipu_metadata::quorum::conflict::Conflict;
+use quipu_step::interface::{Effect, Note};
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;

@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::caller::Caller;
+use quipu_base::topic_names::{CLUSTER_METADATA, GROUP_OFFSETS};
+use quipu_coordinators::group::GroupView;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Request};
-use quipu_core::cluster::topic_names::{CLUSTER_METADATA, GROUP_OFFSETS};
-use quipu_core::group::GroupView;
-use quipu_core::record::Records;
-use quipu_core::storage::ops::{Recovered, StoreOp};
-use quipu_core::wire::{self, Response};
+use quipu_protocol::record::Records;
+use quipu_protocol::wire::{self, Response};
+use quipu_step::interface::{Effect, Input, Request};
+use quipu_storage::ops::{Recovered, StoreOp};
 
 use crate::claims::{Claim, Verdict};
 use crate::disk::SimDisk;
@@ -221,8 +222,8 @@ pub(super) fn partitions(bytes: &[u8]) -> Vec<(String, i32)> {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::group::MemberView;
-    use quipu_core::ids::ConnId;
+    use quipu_coordinators::group::MemberView;
+    use quipu_protocol::ids::ConnId;
 
     use super::*;
 

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::caller::Caller;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Request};
-use quipu_core::ids::ConnId;
-use quipu_core::wire::ApiKey;
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::wire::ApiKey;
+use quipu_step::interface::{Effect, Input, Request};
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;

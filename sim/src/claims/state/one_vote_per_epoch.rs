@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Effect, Input};
-use quipu_core::ids::{BrokerId, LogId};
-use quipu_core::peer::message::PeerMessage;
-use quipu_core::quorum::ElectionState;
-use quipu_core::quorum::messages::{Body, QuorumAnswer, QuorumRequest};
-use quipu_core::storage::ops::StoreOp;
+use quipu_metadata::quorum::ElectionState;
+use quipu_metadata::quorum::messages::{Body, QuorumAnswer, QuorumRequest};
+use quipu_protocol::ids::{BrokerId, LogId};
+use quipu_step::interface::{Effect, Input};
+use quipu_step::peer::message::PeerMessage;
+use quipu_storage::ops::StoreOp;
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
@@ -186,10 +186,10 @@ fn durable(disk: &SimDisk) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::ids::{LeaderEpoch, Offset};
-    use quipu_core::quorum::Voter;
-    use quipu_core::quorum::messages::{Message, Vote};
-    use quipu_core::replica::divergence::OffsetAndEpoch;
+    use quipu_log::replica::divergence::OffsetAndEpoch;
+    use quipu_metadata::quorum::Voter;
+    use quipu_metadata::quorum::messages::{Message, Vote};
+    use quipu_protocol::ids::{LeaderEpoch, Offset};
 
     use super::*;
 

@@ -2,10 +2,10 @@
 //! the member reports as its own. A join takes none from a member with the same instance id that
 //! has not left. The same holds for tasks.
 
+use quipu_coordinators::group::MemberView;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Input, Request};
-use quipu_core::group::MemberView;
-use quipu_core::wire;
+use quipu_protocol::wire;
+use quipu_step::interface::{Input, Request};
 
 use super::one_group_member_per_partition::partitions;
 use crate::claims::{Claim, Verdict};

@@ -1,8 +1,8 @@
 //! S14: in a partition the sequence numbers of a producer id follow each other modulo 2^31, and its
 //! producer epoch never falls.
 
-use quipu_core::broker::interface::Effect;
-use quipu_core::storage::ops::StoreOp;
+use quipu_step::interface::Effect;
+use quipu_storage::ops::StoreOp;
 
 use crate::batch::Written;
 use crate::claims::{Claim, Verdict};

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::broker::interface::Effect;
-use quipu_core::ids::LogId;
-use quipu_core::log::Log;
-use quipu_core::producer_state::PastBatch;
-use quipu_core::storage::ops::{Recovered, StoreOp};
+use quipu_log::log::Log;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::producer_state::PastBatch;
+use quipu_step::interface::Effect;
+use quipu_storage::ops::{Recovered, StoreOp};
 
 use crate::batch::Written;
 use crate::claims::{Claim, Verdict};

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::broker::interface::Effect;
-use quipu_core::peer::message::PeerMessage;
+use quipu_step::interface::Effect;
+use quipu_step::peer::message::PeerMessage;
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::scene::Scene;

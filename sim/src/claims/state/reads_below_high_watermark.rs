@@ -1,8 +1,8 @@
 //! S9: a fetch never returns records at or beyond the high watermark, and returns the records that
 //! were written. Its markers have no headers, and a batch without records comes only alone.
 
-use quipu_core::wire::messages::fetch::PartitionData;
-use quipu_core::wire::{ErrorCode, Records, Response};
+use quipu_protocol::wire::messages::fetch::PartitionData;
+use quipu_protocol::wire::{ErrorCode, Records, Response};
 
 use crate::batch::{self, Written};
 use crate::claims::tiering::may_be_tiered;
@@ -33,7 +33,7 @@ impl Claim for ReadsBelowHighWatermark {
             let Some(named) = named else { continue };
             for part in topic.partitions.iter().filter(|p| p.error_code == ErrorCode::NONE) {
                 let id =
-                    quipu_core::ids::LogId { topic: named.id, partition: part.partition_index };
+                    quipu_protocol::ids::LogId { topic: named.id, partition: part.partition_index };
                 let is_remote =
                     |log: &LogModel| may_be_tiered(named) && ends_below(part, log.start);
 
@@ -98,10 +98,10 @@ fn with_headers_of(returned: Written, written: &Written) -> Written {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quipu_core::ids::{LeaderEpoch, Offset, ProducerId};
-    use quipu_core::record::control::{Ends, Marker, Outcome};
-    use quipu_core::record::{Batch, BatchBuilder};
-    use quipu_core::time::Timestamp;
+    use quipu_protocol::ids::{LeaderEpoch, Offset, ProducerId};
+    use quipu_protocol::record::control::{Ends, Marker, Outcome};
+    use quipu_protocol::record::{Batch, BatchBuilder};
+    use quipu_protocol::time::Timestamp;
 
     use super::*;
 

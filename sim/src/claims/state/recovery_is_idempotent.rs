@@ -1,10 +1,10 @@
 //! P3: recovery is idempotent: a second start finds the same logs as the first one, even if the
 //! first one was interrupted.
 
-use quipu_core::storage::log_dirs::LogDirs;
-use quipu_core::storage::ops::{Recovered, RecoveredLog};
-use quipu_core::storage::{FreshIdentity, StoreOptions};
-use quipu_core::time::Timestamp;
+use quipu_protocol::time::Timestamp;
+use quipu_storage::log_dirs::LogDirs;
+use quipu_storage::ops::{Recovered, RecoveredLog};
+use quipu_storage::{FreshIdentity, StoreOptions};
 
 use crate::claims::{Claim, Verdict};
 use crate::disk::SimDisk;
@@ -131,7 +131,7 @@ fn same_log(a: &RecoveredLog, b: &RecoveredLog, damaged: bool) -> Verdict {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::ids::{LogId, Offset};
+    use quipu_protocol::ids::{LogId, Offset};
 
     use super::*;
 

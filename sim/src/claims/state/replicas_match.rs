@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::broker::interface::Effect;
-use quipu_core::ids::LogId;
-use quipu_core::storage::ops::StoreOp;
+use quipu_protocol::ids::LogId;
+use quipu_step::interface::Effect;
+use quipu_storage::ops::StoreOp;
 
 use crate::batch::Written;
 use crate::claims::{Claim, Cluster, Verdict};

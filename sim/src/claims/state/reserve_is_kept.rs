@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::topic_names;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Effect, Input};
-use quipu_core::cluster::topic_names;
-use quipu_core::ids::{LogDirId, LogId};
-use quipu_core::storage::ops::StoreOp;
+use quipu_protocol::ids::{LogDirId, LogId};
+use quipu_step::interface::{Effect, Input};
+use quipu_storage::ops::StoreOp;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;

@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::topic_names::GROUP_OFFSETS;
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Effect, Input, Request};
-use quipu_core::cluster::image::Topic;
-use quipu_core::cluster::topic_names::GROUP_OFFSETS;
-use quipu_core::ids::LogId;
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::wire;
-use quipu_core::wire::messages::delete_records::DeleteRecordsRequest;
+use quipu_metadata::cluster::image::Topic;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::wire;
+use quipu_protocol::wire::messages::delete_records::DeleteRecordsRequest;
+use quipu_step::interface::{Effect, Input, Request};
+use quipu_storage::ops::StoreOp;
 
 use crate::batch::Written;
 use crate::claims::tiering::may_be_tiered;

@@ -7,17 +7,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::caller::Caller;
+use quipu_base::topic_names::{CLUSTER_METADATA, GROUP_OFFSETS, SHARE_STATE, TRANSACTION_STATE};
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Caller, Effect, Input, Request};
-use quipu_core::cluster::topic_names::{
-    CLUSTER_METADATA, GROUP_OFFSETS, SHARE_STATE, TRANSACTION_STATE,
-};
-use quipu_core::ids::{ConnId, LogId};
-use quipu_core::record::control::{Marker, Outcome};
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::wire::messages::describe_share_group_offsets::DescribeShareGroupOffsetsResponse;
-use quipu_core::wire::messages::share_fetch::{PartitionData, ShareFetchRequest};
-use quipu_core::wire::{self, Response};
+use quipu_protocol::ids::{ConnId, LogId};
+use quipu_protocol::record::control::{Marker, Outcome};
+use quipu_protocol::wire::messages::describe_share_group_offsets::DescribeShareGroupOffsetsResponse;
+use quipu_protocol::wire::messages::share_fetch::{PartitionData, ShareFetchRequest};
+use quipu_protocol::wire::{self, Response};
+use quipu_step::interface::{Effect, Input, Request};
+use quipu_storage::ops::StoreOp;
 
 use crate::batch::Written;
 use crate::claims::{Claim, Verdict};
@@ -343,7 +342,7 @@ impl Claim for ShareDeliveries {
 
 #[test]
 fn held_and_finished_records_break_the_claim() {
-    use quipu_core::wire::messages::share_fetch::AcquiredRecords;
+    use quipu_protocol::wire::messages::share_fetch::AcquiredRecords;
     let (mut claim, log) = (ShareDeliveries { inputs: 5, ..Default::default() }, LogId::METADATA);
     let mut is_fine = |input, now, finishes: Vec<_>| {
         let acquired_records = vec![AcquiredRecords::default(); 1 - finishes.len()];

@@ -4,16 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::TopicPartition;
-use quipu_core::broker::interface::{Effect, Input, Note, Request};
-use quipu_core::cluster::image::Topic;
-use quipu_core::cluster::remote::catalog::RemoteCatalog;
-use quipu_core::cluster::remote::remote_log::{Purpose, RemoteLog};
-use quipu_core::ids::{LeaderEpoch, LogId, Offset};
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::storage::remote::orders::RemoteWork;
-use quipu_core::storage::remote::segment::SegmentId;
-use quipu_core::time::Timestamp;
-use quipu_core::wire;
+use quipu_metadata::cluster::image::Topic;
+use quipu_metadata::cluster::remote::catalog::RemoteCatalog;
+use quipu_metadata::cluster::remote::remote_log::{Purpose, RemoteLog};
+use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire;
+use quipu_step::interface::{Effect, Input, Note, Request};
+use quipu_storage::ops::StoreOp;
+use quipu_storage::remote::orders::RemoteWork;
+use quipu_storage::remote::segment::SegmentId;
 
 use super::committed::CommittedBatches;
 use super::delete_delay::DeleteDelay;

@@ -1,8 +1,8 @@
 //! T12: a restore from a bucket in which one object is missing or has a flipped bit.
 
 use quipu_client::TopicPartition;
-use quipu_core::ids::LogId;
-use quipu_core::storage::remote::segment::SegmentName;
+use quipu_protocol::ids::LogId;
+use quipu_storage::remote::segment::SegmentName;
 
 use super::catalog::Catalog;
 use super::restore::Restored;

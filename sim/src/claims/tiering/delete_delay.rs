@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::cluster::remote::catalog::RemoteCatalog;
-use quipu_core::ids::LogId;
-use quipu_core::storage::remote::segment::SegmentName;
-use quipu_core::time::Timestamp;
+use quipu_metadata::cluster::remote::catalog::RemoteCatalog;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::time::Timestamp;
+use quipu_storage::remote::segment::SegmentName;
 
 use crate::bucket::SimBucket;
 use crate::claims::Verdict;

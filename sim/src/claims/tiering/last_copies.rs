@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
-use quipu_core::cluster::remote::catalog::RemoteCatalog;
-use quipu_core::cluster::remote::remote_log::Purpose;
-use quipu_core::ids::{LogId, Offset};
-use quipu_core::storage::remote::keys::Named as Key;
-use quipu_core::storage::remote::segment::SegmentName;
+use quipu_metadata::cluster::remote::catalog::RemoteCatalog;
+use quipu_metadata::cluster::remote::remote_log::Purpose;
+use quipu_protocol::ids::{LogId, Offset};
+use quipu_storage::remote::keys::Named as Key;
+use quipu_storage::remote::segment::SegmentName;
 
 use crate::bucket::SimBucket;
 use crate::claims::Verdict;

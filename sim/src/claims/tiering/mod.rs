@@ -10,7 +10,7 @@ pub(crate) mod restore;
 pub(crate) mod until;
 pub(crate) mod whole_transactions;
 
-use quipu_core::cluster::image::Topic;
+use quipu_metadata::cluster::image::Topic;
 
 use crate::claims::load::Named;
 

@@ -1,10 +1,10 @@
 //! T3 and T4: what the bucket holds once all faults are healed and the clients have ended.
 
+use quipu_base::topic_names::{CLUSTER_METADATA, TRANSACTION_STATE};
 use quipu_core::broker::Broker;
-use quipu_core::cluster::topic_names::{CLUSTER_METADATA, TRANSACTION_STATE};
-use quipu_core::ids::LogId;
-use quipu_core::storage::remote::keys::{Named as Key, OWNERS};
-use quipu_core::storage::remote::segment::SegmentName;
+use quipu_protocol::ids::LogId;
+use quipu_storage::remote::keys::{Named as Key, OWNERS};
+use quipu_storage::remote::segment::SegmentName;
 
 use super::catalog::Catalog;
 use super::is_tiered;

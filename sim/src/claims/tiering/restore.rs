@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use quipu_client::TopicPartition;
-use quipu_core::ids::LogId;
-use quipu_core::record::{Batch, Records};
-use quipu_core::restore::error::RestoreError;
-use quipu_core::restore::journal::Journal;
-use quipu_core::restore::report::{LostRange, RestoreReport};
-use quipu_core::restore::target::{NewDirectory, Target};
-use quipu_core::restore::{Restore, RestoreOptions};
-use quipu_core::storage::ops::{Recovered, StoreOp};
-use quipu_core::storage::remote::store::RemoteError;
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
-use quipu_core::time::Timestamp;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::record::{Batch, Records};
+use quipu_protocol::time::Timestamp;
+use quipu_remote::restore::error::RestoreError;
+use quipu_remote::restore::journal::Journal;
+use quipu_remote::restore::report::{LostRange, RestoreReport};
+use quipu_remote::restore::target::{NewDirectory, Target};
+use quipu_remote::restore::{Restore, RestoreOptions};
+use quipu_storage::ops::{Recovered, StoreOp};
+use quipu_storage::remote::store::RemoteError;
+use quipu_storage::{FreshIdentity, Store, StoreOptions};
 
 use super::catalog::Catalog;
 use crate::batch::Written;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::ids::LogId;
-use quipu_core::time::Timestamp;
+use quipu_protocol::ids::LogId;
+use quipu_protocol::time::Timestamp;
 
 use super::catalog::Catalog;
 use super::restore::Restored;

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
 use quipu_client::TopicPartition;
-use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
 
 use super::catalog::Catalog;
 use super::restore::{Restored, RestoredLog};

@@ -362,7 +362,7 @@ fn part(rng: &mut Rng, shape: Shape, count: usize, ms: u64) -> Fault {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::config::{BrokerConfig, Settings};
+    use quipu_base::config::{BrokerConfig, Settings};
 
     use super::*;
 

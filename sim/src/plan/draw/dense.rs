@@ -3,7 +3,7 @@
 
 use std::mem::discriminant;
 
-use quipu_core::storage::ops::TIDIED_AT_ONCE;
+use quipu_storage::ops::TIDIED_AT_ONCE;
 
 use super::cluster::make_one_producer_patient;
 use super::fault_bursts::{Variety, draw_bursts};

@@ -1,7 +1,7 @@
 //! Gives some plans an authorizer, two guests and an operator of ACLs. This is drawn from its own
 //! random numbers, so all other plans are the same with and without it.
 
-use quipu_core::config::security::AUTHORIZERS;
+use quipu_base::config::security::AUTHORIZERS;
 
 use super::pair;
 use crate::plan::{Deeds, ServerPlan, UserPlan};

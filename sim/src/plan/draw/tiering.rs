@@ -2,8 +2,8 @@
 //! of the same seed without them, except that uploads trigger faults, that a single broker may lose
 //! metadata, and that clocks mostly agree where there are transactions.
 
-use quipu_core::cluster::features::FeatureLevel;
-use quipu_core::config::remote::{DELETE_DELAY, UPLOAD_INTERVAL};
+use quipu_base::config::remote::{DELETE_DELAY, UPLOAD_INTERVAL};
+use quipu_metadata::cluster::features::FeatureLevel;
 
 use super::fault_bursts::draw_faults_on;
 use super::{CLOCKS_AGREE_MS, pair};

@@ -5,7 +5,7 @@
 #[cfg(test)]
 mod tests;
 
-use quipu_core::broker::bounds::Bounds;
+use quipu_metadata::bounds::Bounds;
 
 use super::pair;
 use crate::history::COMPACTED;

@@ -38,10 +38,10 @@
 //! `quietly` before a line prints nothing of what happens, for example because another scenario
 //! already shows it.
 
-use quipu_core::broker::interface::{Input, Request};
-use quipu_core::broker::startup_checks::StartOptions;
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::{self, ApiKey};
+use quipu_membership::StartOptions;
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::{self, ApiKey};
+use quipu_step::interface::{Input, Request};
 
 use super::greetings::Met;
 use super::network::{self, Which, shortened, told};

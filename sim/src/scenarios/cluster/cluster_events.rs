@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::broker::view::QuorumView;
-use quipu_core::cluster::partition::PartitionState;
-use quipu_core::ids::{BrokerId, LogId, Offset};
-use quipu_core::peer::message::PeerMessage;
-use quipu_core::quorum::messages::{Body, Message, QuorumAnswer, QuorumRequest, Vote};
-use quipu_core::storage::ops::StoreOp;
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_metadata::quorum::messages::{Body, Message, QuorumAnswer, QuorumRequest, Vote};
+use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_step::interface::{Effect, Note};
+use quipu_step::peer::message::PeerMessage;
+use quipu_storage::ops::StoreOp;
 
 use super::network::Letter;
 use crate::committed_partitions::partition_state;

@@ -1,11 +1,12 @@
 //! Checks that brokers agree on the committed records of a partition, and that the whole ISR has
 //! them.
 
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_protocol::ids::LogId;
+
 use crate::batch::Written;
 use crate::log_model::LogModel;
 use crate::watch::Watch;
-use quipu_core::cluster::partition::PartitionState;
-use quipu_core::ids::LogId;
 
 /// Compares every log with the same log of every other broker, up to the offset that both call
 /// committed. For the metadata log, the simulator's claims M1 and M4 check more.

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::broker::interface::Input;
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::handshake::{Me, PeerIdentity};
+use quipu_protocol::ids::BrokerId;
+use quipu_step::interface::Input;
+use quipu_step::peer::handshake::{Me, PeerIdentity};
 
 use super::Cluster;
 use super::network::Letter;

@@ -19,24 +19,24 @@ mod status_table;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quipu_core::broker::interface::{Caller, Effect, Input, Note, Request};
-use quipu_core::broker::startup_checks::StartOptions;
-use quipu_core::caller::Client;
+use cluster_events::ClusterEvents;
+use greetings::Met;
+use network::{Letter, Network};
+use node::{Node, client};
+use quipu_base::caller::{Caller, Client};
 use quipu_core::exchange::records;
-use quipu_core::ids::{BrokerId, ConnId, LaneId, WriteSequence};
-use quipu_core::storage::ops::StoreOp;
-use quipu_core::wire::version_flags::VersionFlags;
-use quipu_core::wire::{ApiKey, Response};
+use quipu_membership::StartOptions;
+use quipu_protocol::ids::{BrokerId, ConnId, LaneId, WriteSequence};
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{ApiKey, Response};
+use quipu_step::interface::{Effect, Input, Note, Request};
+use quipu_storage::ops::StoreOp;
 
 use super::difference::Difference;
 use super::printed;
 use crate::response_records;
 use crate::trace::Trace;
 use crate::watch::Watch;
-use cluster_events::ClusterEvents;
-use greetings::Met;
-use network::{Letter, Network};
-use node::{Node, client};
 
 /// More steps than one line can ever cause.
 const STEPS: usize = 100_000;

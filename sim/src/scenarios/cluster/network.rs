@@ -3,9 +3,9 @@
 
 use std::collections::VecDeque;
 
-use quipu_core::peer::frame;
-use quipu_core::peer::message::PeerMessage;
-use quipu_core::quorum::messages::{Body, QuorumAnswer};
+use quipu_metadata::quorum::messages::{Body, QuorumAnswer};
+use quipu_step::peer::frame;
+use quipu_step::peer::message::PeerMessage;
 
 use super::peer_messages;
 

@@ -2,20 +2,21 @@
 
 use std::sync::Arc;
 
+use quipu_base::caller::Client;
+use quipu_base::config::BrokerConfig;
+use quipu_core::broker::Broker;
+use quipu_membership::StartOptions;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::ids::WriteSequence;
+use quipu_protocol::time::{Instant, Now, Timestamp};
+use quipu_storage::compaction::cleaner::Cleaner;
+use quipu_storage::ops::{Recovered, StoreOp};
+use quipu_storage::{FreshIdentity, Store, StoreOptions};
+
 use crate::disk::SimDisk;
 use crate::plan::settings;
 use crate::scenarios::SHORT_PRODUCER_IDS;
 use crate::scene::Scene;
-use quipu_core::broker::Broker;
-use quipu_core::broker::interface::Client;
-use quipu_core::broker::startup_checks::StartOptions;
-use quipu_core::cluster::features::FeatureLevel;
-use quipu_core::config::BrokerConfig;
-use quipu_core::ids::WriteSequence;
-use quipu_core::storage::compaction::cleaner::Cleaner;
-use quipu_core::storage::ops::{Recovered, StoreOp};
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
-use quipu_core::time::{Instant, Now, Timestamp};
 
 /// The wall clock at the beginning of a scenario, in milliseconds since 1970.
 const BEGAN_MS: i64 = 1_800_000_000_000;

@@ -16,13 +16,13 @@
 //!
 //! After `backup` and `backup-over`, claims excuse only the loss of data that no other broker has.
 
-use quipu_core::cluster::features::FeatureLevel;
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::add_raft_voter::AddRaftVoterRequest;
-use quipu_core::wire::messages::find_coordinator::FindCoordinatorRequest;
-use quipu_core::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use quipu_core::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
-use quipu_core::wire::messages::unregister_broker::UnregisterBrokerRequest;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::add_raft_voter::AddRaftVoterRequest;
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use quipu_protocol::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
+use quipu_protocol::wire::messages::unregister_broker::UnregisterBrokerRequest;
 
 use super::cluster_commands::named;
 use super::{Cluster, status_table};

@@ -1,13 +1,13 @@
 //! How transcripts print the messages between brokers.
 
-use quipu_core::ids::LogId;
-use quipu_core::peer::message::{
+use quipu_log::replica::divergence::OffsetAndEpoch;
+use quipu_log::replica::messages::{FetchResult, PartitionAnswer, ReplicaAnswer};
+use quipu_metadata::quorum::messages::{Body, QuorumAnswer, QuorumRequest};
+use quipu_protocol::ids::LogId;
+use quipu_protocol::record::Batch;
+use quipu_step::peer::message::{
     Carried, ForwardOutcome, FromController, PeerMessage, ToController,
 };
-use quipu_core::quorum::messages::{Body, QuorumAnswer, QuorumRequest};
-use quipu_core::record::Batch;
-use quipu_core::replica::divergence::OffsetAndEpoch;
-use quipu_core::replica::messages::{FetchResult, PartitionAnswer, ReplicaAnswer};
 
 /// Returns the kind of a message, by which lines of scenarios select it.
 pub(super) fn kind(message: &PeerMessage) -> &'static str {

@@ -2,20 +2,22 @@
 //! fuzz targets use it to try what a frame can do to a broker.
 
 use bytes::Bytes;
-use quipu_core::broker::interface::{Caller, Input};
-use quipu_core::broker::startup_checks::StartOptions;
+use quipu_base::caller::Caller;
 use quipu_core::exchange::replies::Replies;
 use quipu_core::exchange::request_decoding::{self, Entry};
-use quipu_core::ids::{ConnId, Offset};
-use quipu_core::record::check::Rules;
-use quipu_core::wire::by_id::newest_version;
-use quipu_core::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use quipu_core::wire::messages::metadata::MetadataRequest;
-use quipu_core::wire::{Out, Request, RequestHeader, Response, encode_request, encode_response};
-
-use crate::disk::SimDisk;
+use quipu_membership::StartOptions;
+use quipu_protocol::ids::{ConnId, Offset};
+use quipu_protocol::record::check::Rules;
+use quipu_protocol::wire::by_id::newest_version;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::messages::metadata::MetadataRequest;
+use quipu_protocol::wire::{
+    Out, Request, RequestHeader, Response, encode_request, encode_response,
+};
+use quipu_step::interface::Input;
 
 use super::{Cluster, Heard};
+use crate::disk::SimDisk;
 
 /// A single broker with its own disk, and one connection to it. Its methods panic if a claim
 /// breaks, as scenarios do.

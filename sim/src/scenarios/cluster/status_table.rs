@@ -2,8 +2,8 @@
 //! committed.
 
 use quipu_core::broker::Broker;
-use quipu_core::ids::{LogId, Offset};
-use quipu_core::log::Log;
+use quipu_log::log::Log;
+use quipu_protocol::ids::{LogId, Offset};
 
 use super::node::Node;
 

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quipu_base::request::OpenRequest;
 use quipu_core::exchange::records;
-use quipu_core::exchange::replies::OpenRequest;
-use quipu_core::ids::ConnId;
-use quipu_core::wire;
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::wire;
 
 use super::remote_storage::EitherTier;
 use super::{Around, Server};

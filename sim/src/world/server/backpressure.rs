@@ -2,8 +2,8 @@
 //! from their connections.
 
 use bytes::Bytes;
-use quipu_core::broker::interface::Backpressure;
-use quipu_core::ids::ConnId;
+use quipu_protocol::ids::ConnId;
+use quipu_step::interface::Backpressure;
 
 use super::{Around, Server};
 use crate::world::lane::Lane;

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use quipu_core::broker::interface::Input;
-use quipu_core::record::{Batch, Records};
-use quipu_core::storage::compaction::progress::{CleanerOrder, Progress};
-use quipu_core::storage::ops::CleanedSegment;
+use quipu_protocol::record::{Batch, Records};
+use quipu_step::interface::Input;
+use quipu_storage::compaction::progress::{CleanerOrder, Progress};
+use quipu_storage::ops::CleanedSegment;
 
 use super::{Around, Server};
 use crate::disk::SimDisk;

@@ -2,7 +2,7 @@
 //! chance rarely hits it.
 
 use quipu_core::broker::Broker;
-use quipu_core::ids::LogId;
+use quipu_protocol::ids::LogId;
 
 /// The state of such a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

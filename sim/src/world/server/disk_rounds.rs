@@ -7,13 +7,13 @@
 use std::time::Duration;
 
 use quipu_core::broker::Broker;
-use quipu_core::broker::interface::Input;
-use quipu_core::ids::LaneId;
-use quipu_core::storage::error::LogDirFailure;
-use quipu_core::storage::ops::{StoreOp, Stored};
-use quipu_core::storage::round_pipeline::{NextRound, RoundNumber};
-use quipu_core::storage::sync_depth::MOST_SYNCS;
-use quipu_core::storage::written_round::WrittenRound;
+use quipu_protocol::ids::LaneId;
+use quipu_step::interface::Input;
+use quipu_storage::error::LogDirFailure;
+use quipu_storage::ops::{StoreOp, Stored};
+use quipu_storage::round_pipeline::{NextRound, RoundNumber};
+use quipu_storage::sync_depth::MOST_SYNCS;
+use quipu_storage::written_round::WrittenRound;
 
 use super::{Around, Server};
 use crate::claims::load::syncs_in_series;

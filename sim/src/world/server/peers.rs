@@ -1,12 +1,12 @@
 //! Sends messages between brokers, as frames over simulated streams.
 
 use bytes::Bytes;
-use quipu_core::broker::interface::Input;
-use quipu_core::ids::BrokerId;
-use quipu_core::peer::frame;
-use quipu_core::peer::handshake::PeerIdentity;
-use quipu_core::peer::message::{Channel, FromController, PeerMessage};
-use quipu_core::quorum::messages::{Body, Message, QuorumAnswer};
+use quipu_metadata::quorum::messages::{Body, Message, QuorumAnswer};
+use quipu_protocol::ids::BrokerId;
+use quipu_step::interface::Input;
+use quipu_step::peer::frame;
+use quipu_step::peer::handshake::PeerIdentity;
+use quipu_step::peer::message::{Channel, FromController, PeerMessage};
 
 use super::{Around, Server};
 use crate::world::address::{LinkId, Way};

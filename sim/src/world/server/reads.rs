@@ -1,6 +1,6 @@
 //! The reads of a broker: they take time, and their results are inputs.
 
-use quipu_core::broker::interface::Input;
+use quipu_step::interface::Input;
 
 use super::remote_storage::EitherTier;
 use super::{Around, Server};

@@ -3,16 +3,17 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use quipu_core::broker::Location;
-use quipu_core::broker::interface::{Input, Request};
-use quipu_core::caller::Caller;
+use quipu_base::caller::Caller;
 use quipu_core::exchange::downloads::{Download, RemoteRange};
 use quipu_core::exchange::records;
-use quipu_core::ids::{ConnId, LogRange};
-use quipu_core::storage::error::ReadError;
-use quipu_core::storage::reader::Chunks;
-use quipu_core::wire::version_flags::VersionFlags;
-use quipu_core::{sweep, wire};
+use quipu_protocol::ids::{ConnId, LogRange};
+use quipu_protocol::wire;
+use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_remote::sweep;
+use quipu_replicas::Location;
+use quipu_step::interface::{Input, Request};
+use quipu_storage::error::ReadError;
+use quipu_storage::reader::Chunks;
 
 use super::{Around, Server};
 use crate::world::event::{Event, Read, RemoteEvent, ServerEvent};

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quipu_core::broker::interface::{Backpressure, Caller, Client, Input};
+use quipu_base::caller::{Caller, Client};
+use quipu_base::sasl::{Context, FrameAction};
 use quipu_core::exchange::quota_charges::pause_before_counting_ms;
 use quipu_core::exchange::replies::is_pipelined;
-use quipu_core::exchange::request_decoding;
-use quipu_core::exchange::request_decoding::Entry;
-use quipu_core::exchange::sasl::{Context, FrameAction};
-use quipu_core::ids::ConnId;
-use quipu_core::time::Instant;
+use quipu_core::exchange::request_decoding::{self, Entry};
+use quipu_protocol::ids::ConnId;
+use quipu_protocol::time::Instant;
+use quipu_step::interface::{Backpressure, Input};
 
 use super::{Around, Server};
 use crate::claims::connections::Traffic;

@@ -1,11 +1,11 @@
 //! Starts a broker, with its own configs or with a list of voters that lacks one.
 
-use quipu_core::broker::interface::Input;
-use quipu_core::broker::startup_checks::StartOptions;
-use quipu_core::cluster::features::FeatureLevel;
-use quipu_core::config::{BrokerConfig, Durability};
-use quipu_core::storage::log_dirs::LogDirs;
-use quipu_core::storage::{FreshIdentity, StoreOptions};
+use quipu_base::config::{BrokerConfig, Durability};
+use quipu_membership::StartOptions;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_step::interface::Input;
+use quipu_storage::log_dirs::LogDirs;
+use quipu_storage::{FreshIdentity, StoreOptions};
 
 use super::{Around, Server, Started};
 use crate::claims::connections;

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quipu_core::storage::sync_depth::MOST_SYNCS;
 use quipu_end_to_end::kafka::Admin;
 use quipu_end_to_end::manual_cluster::ManualCluster;
+use quipu_storage::sync_depth::MOST_SYNCS;
 
 use super::{THREE, has, three, write, writes_nothing};
 

@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use quipu_core::wire::messages::find_coordinator::FindCoordinatorRequest;
-use quipu_core::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use quipu_end_to_end::kafka::{self, Record, consumer, poll, send, sender, until};
 use quipu_end_to_end::line::Line;
 use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE};
 use quipu_end_to_end::view::View;
+use quipu_protocol::wire::messages::find_coordinator::FindCoordinatorRequest;
+use quipu_protocol::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use rdkafka::consumer::{CommitMode, Consumer};
 use rdkafka::producer::Producer;
 

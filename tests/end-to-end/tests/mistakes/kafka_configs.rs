@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use quipu_end_to_end::addresses;
 use quipu_end_to_end::kafka::until;
 use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE};
+use quipu_launcher::addresses;
 
 use super::damaged_tail::TOPIC;
 use super::{create, has, write};

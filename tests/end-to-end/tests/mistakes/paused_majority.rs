@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quipu_core::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use quipu_core::wire::{Request, Response};
 use quipu_end_to_end::line::Line;
 use quipu_end_to_end::manual_cluster::PATIENCE;
+use quipu_protocol::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use quipu_protocol::wire::{Request, Response};
 
 use super::{THREE, three};
 

@@ -4,14 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quipu_core::wire::messages::alter_replica_log_dirs::{
-    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
-};
-use quipu_core::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
-use quipu_core::wire::{ErrorCode, Request, Response};
 use quipu_end_to_end::kafka::{Admin, Record, send_all, until};
 use quipu_end_to_end::line::Line;
 use quipu_end_to_end::manual_cluster::{ManualCluster, copy_over};
+use quipu_protocol::wire::messages::alter_replica_log_dirs::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
+};
+use quipu_protocol::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use super::forgetful_disks::health_says;
 use super::put_back::{five_records_are_kept, log_in};

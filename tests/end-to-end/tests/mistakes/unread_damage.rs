@@ -6,9 +6,9 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::FileExt;
 
-use quipu_end_to_end::addresses;
 use quipu_end_to_end::kafka::{Admin, Record, send_all, until};
 use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE};
+use quipu_launcher::addresses;
 
 use super::damaged_tail::{
     TOPIC, damage_second_record, first_segment, position_of, write_one_by_one,

@@ -2,5 +2,3 @@
 
 pub mod operator_moves;
 pub mod state;
-
-pub use quipu_base::balancer::{command, decommission, plan, planner, status};

@@ -3,9 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::balancer::reasons::Exclusion;
 use quipu_protocol::ids::{BrokerId, LogId};
 
-use crate::cluster::balancer::state::{BalancerRecord, Exclusion};
+use crate::cluster::balancer::state::BalancerRecord;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::MetadataRecord;

@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::balancer::reasons::{Exclusion, Reason};
 use quipu_base::config::balancer::{BalancerConfig, BalancerMode};
 use quipu_protocol::ids::{BrokerId, LogId, TopicId};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::registered_broker::DirectoryId;
-
-pub use quipu_base::balancer::reasons::{Exclusion, Reason};
 
 /// A change of the balancer's state. Since feature level 12.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,12 +121,13 @@ impl BalancerState {
 
 #[cfg(test)]
 mod tests {
+    use quipu_protocol::ids::Offset;
+
     use super::*;
     use crate::cluster::features::FeatureLevel;
     use crate::cluster::image::MetadataImage;
     use crate::cluster::records::MetadataRecord;
     use crate::cluster::registered_broker::PeerAddress;
-    use quipu_protocol::ids::Offset;
 
     #[test]
     fn decommissioned_directory_stays_drained_and_a_new_one_does_not() {

@@ -1,9 +1,9 @@
 //! Applies the records that say that the cluster goes on without some of its history.
 
+use quipu_base::topic_names::TRANSACTION_STATE;
 use quipu_protocol::ids::{LeaderEpoch, LogId};
 
 use super::MetadataImage;
-use crate::cluster::topic_names::TRANSACTION_STATE;
 
 impl MetadataImage {
     pub(super) fn raise_leader_epochs(&mut self, epoch: LeaderEpoch) {

@@ -268,18 +268,3 @@ impl RemoteLog {
         }
     }
 }
-
-#[allow(deprecated, reason = "they are the aliases")]
-pub use moved::{RemoteCatalog, RemoteRecord};
-
-mod moved {
-    use crate::cluster::remote::catalog;
-
-    /// The former place of the catalog.
-    #[deprecated(note = "moved to `catalog`")]
-    pub type RemoteCatalog = catalog::RemoteCatalog;
-
-    /// The former place of its records.
-    #[deprecated(note = "moved to `catalog`")]
-    pub type RemoteRecord = catalog::RemoteRecord;
-}

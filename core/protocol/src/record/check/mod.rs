@@ -17,9 +17,5 @@ pub use rules::{
     TimestampType, TopicRules,
 };
 
-/// The former name of [`CheckContext`].
-#[deprecated(note = "renamed to `CheckContext`")]
-pub type Terms = CheckContext;
-
 #[cfg(test)]
 mod tests;

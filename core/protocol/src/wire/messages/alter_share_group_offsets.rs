@@ -45,11 +45,3 @@ messages! {
         error_message: Option<String>, 0.., null 0..;
     }
 }
-
-/// The former name of [`RequestedTopic`].
-#[deprecated(note = "renamed to `RequestedTopic`")]
-pub type AskedTopic = RequestedTopic;
-
-/// The former name of [`RequestedPartition`].
-#[deprecated(note = "renamed to `RequestedPartition`")]
-pub type AskedPartition = RequestedPartition;

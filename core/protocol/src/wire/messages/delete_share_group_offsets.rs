@@ -32,7 +32,3 @@ messages! {
         error_message: Option<String>, 0.., null 0..;
     }
 }
-
-/// The former name of [`RequestedTopic`].
-#[deprecated(note = "renamed to `RequestedTopic`")]
-pub type AskedTopic = RequestedTopic;

@@ -53,11 +53,3 @@ messages! {
         error_message: Option<String>, 0.., null 0..;
     }
 }
-
-/// The former name of [`RequestedGroup`].
-#[deprecated(note = "renamed to `RequestedGroup`")]
-pub type AskedGroup = RequestedGroup;
-
-/// The former name of [`RequestedTopic`].
-#[deprecated(note = "renamed to `RequestedTopic`")]
-pub type AskedTopic = RequestedTopic;

@@ -1,12 +1,12 @@
 //! The bytes of every kind of message, pinned: a change here needs a new protocol version (see
 //! [`crate::peer`]).
 
+use quipu_base::balancer::plan::DiskUsage;
 use quipu_base::caller::FormerUser;
 use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_log::replica::messages::{
     FetchResult, Incarnation, PartitionAnswer, ReplicaAnswer, ReplicaFetch, Window,
 };
-use quipu_metadata::cluster::balancer::plan::DiskUsage;
 use quipu_metadata::cluster::compaction_watermarks::CompactedLog;
 use quipu_metadata::cluster::log_comparison::{Condition, LogReport};
 use quipu_metadata::quorum::recovery_messages::{NodeState, RecoveryMessage};

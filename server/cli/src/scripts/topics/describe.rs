@@ -9,8 +9,8 @@ use quipu_admin::connection::Connection;
 use quipu_admin::error::{AdminError, BrokerError};
 use quipu_admin::reassignments::progress::Reassignment;
 use quipu_admin::reassignments::{self, PartitionFilter};
-use quipu_admin::text::list;
 use quipu_admin::topics;
+use quipu_base::text::list;
 use quipu_protocol::wire::messages::describe_configs::DescribeConfigsResourceResult as Config;
 use quipu_protocol::wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsResponsePartition as Partition,

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quipu_core::record::control::{Marker, Outcome};
-use quipu_core::record::{Batch, Records};
+use quipu_protocol::record::control::{Marker, Outcome};
+use quipu_protocol::record::{Batch, Records};
 
 use crate::batch::hash;
 

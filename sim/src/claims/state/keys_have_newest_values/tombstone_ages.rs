@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::ids::LogId;
+use quipu_protocol::ids::LogId;
 
 use super::keyed_records::Change;
 use crate::claims::Verdict;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::config::broker_table::BROKER_CONFIGS;
-use quipu_core::config::topic_table::TOPIC_CONFIGS;
-use quipu_core::config::{BrokerConfig, ConfigDef, ConfigEffect, validate_topic};
+use quipu_base::config::broker_table::BROKER_CONFIGS;
+use quipu_base::config::topic_table::TOPIC_CONFIGS;
+use quipu_base::config::{BrokerConfig, ConfigDef, ConfigEffect, validate_topic};
 
 use crate::plan::brokers::Brokers;
 use crate::plan::{Deeds, Plan, ServerPlan, UserPlan, settings};
