@@ -11,7 +11,7 @@ use crate::process::{cargo, command, output, root, run, run_tests};
 use crate::programs::{self, LONG};
 
 /// The commit of the last release. A release changes it.
-const LAST_RELEASE: &str = "c0a81930d1de54c4dc0255496b975524710ab1c1";
+const LAST_RELEASE: &str = "9edfdb1cc38e50bf53447e8da7d4807d02f34d72";
 
 /// The arguments of the test program.
 const TEST: [&str; 2] = ["upgrade::", "--nocapture"];

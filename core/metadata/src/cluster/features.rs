@@ -85,8 +85,10 @@ impl FeatureLevel {
     pub const REMOTE_STORAGE: FeatureLevel = FeatureLevel(13);
     /// The level from which on the metadata has what a broker must know before it deletes records.
     pub const SAFEGUARDS: FeatureLevel = FeatureLevel(14);
+    /// The level of 1.0.0, the oldest release that shares a cluster with this one.
+    pub const OLDEST: FeatureLevel = FeatureLevel(14);
     /// The newest level that this release supports.
-    pub const NEWEST: FeatureLevel = FeatureLevel::SAFEGUARDS;
+    pub const NEWEST: FeatureLevel = FeatureLevel(15);
 
     /// Returns the oldest peer protocol that every broker of a cluster at this level supports.
     pub fn oldest_protocol(self) -> u16 {

@@ -12,9 +12,9 @@ use crate::peer::stream_prefix::FRONT;
 
 /// The newest protocol version that this release writes. It uses an older one with brokers that do
 /// not read this version.
-pub const SPEAKS: u16 = 15;
+pub const SPEAKS: u16 = 16;
 /// The protocol versions that this release reads and can write.
-pub const READS: RangeInclusive<u16> = 2..=15;
+pub const READS: RangeInclusive<u16> = 2..=16;
 /// The first version in which hello messages contain runs.
 const RUNS: u16 = 3;
 /// The first version with a stream for records, and the byte after the runs that marks its
