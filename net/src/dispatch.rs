@@ -1,4 +1,7 @@
 //! Carries out the machine's effects after its lock is released.
+//!
+//! A lane sends a few responses itself, because waking a thread takes longer than a write. It
+//! leaves many to the network threads, because their writes would delay its next round.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

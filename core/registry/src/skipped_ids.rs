@@ -1,4 +1,7 @@
 //! The ids that stay unused after a loss, because records or producers may still have them.
+//!
+//! A restored topic looks whole, so the controller writes the time of a restore into a config. Each
+//! topic shows it, because the registry's user may lack the right to describe the cluster.
 
 use crate::schemas::Schemas;
 

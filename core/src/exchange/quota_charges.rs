@@ -1,5 +1,8 @@
 //! The client quotas that connections enforce: what counts towards them, and how long a client
 //! waits.
+//!
+//! The machine cannot count these: only a connection knows the size of the records that it has read
+//! from disk, and the time that a request takes. The active controller counts mutations.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,20 @@
 //! The claims: what must hold for brokers after every step, and for what clients saw at the end of
 //! a run. Each has a file, which begins with the id that a failure prints: `S4`, `H12`.
+//!
+//! Damage excuses a replica, not the whole run. A partition is *impaired* only if one of its
+//! committed records has no intact replica that was in sync and is still assigned, or if its only
+//! in-sync replica has an emptied disk. A claim skips only the impaired partitions that it depends
+//! on.
+//!
+//! Committed metadata may be lost only in these cases:
+//! - No voter has an intact copy.
+//! - A snapshot of a volume that was started without `--restored` has left the metadata to a
+//!   minority.
+//! - An operator restores backups, or recovers the quorum on a broker that lacks the metadata.
+//!
+//! Most claims end with such a loss. But after an operator's recovery, all brokers must serve
+//! again. After a restore of all backups, each partition that was not moved meanwhile must serve
+//! the records of its newest backup.
 
 pub mod applied;
 pub(crate) mod balancing;

@@ -2,6 +2,8 @@
 //!
 //! Kafka has no request for them. Each is the value of one config of all brokers, which
 //! IncrementalAlterConfigs sets and which is never stored.
+//!
+//! As a config, a command is forwarded, authorized and audited like any other.
 
 use std::fmt;
 

@@ -3,6 +3,9 @@
 //!
 //! A plan that drains, heals or relieves a disk does nothing else, so that it can start while the
 //! cluster is not calm.
+//!
+//! Each step stops after a budget of work, because it holds the machine's lock and a cluster may
+//! have 200,000 partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -5,6 +5,9 @@
 //! ```
 //!
 //! A step does a bounded part of that. A new controller has only the metadata, and plans again.
+//!
+//! A plan is not stored, because sizes change and it would be stale. Only the moves in progress,
+//! drains, maintenance and the choices of operators are records.
 
 pub(crate) mod commands;
 mod drain_room;

@@ -1,5 +1,7 @@
 //! Describes a committed decision for the broker's history. The records carry no reasons, so those
 //! are derived from the decision as a whole and from the metadata before it.
+//!
+//! Each broker does that itself, so the history outlasts the controller that decided.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,5 +1,8 @@
 //! Decisions about cluster membership: brokers register, and dead ones are unregistered (Kafka:
 //! `ClusterControlManager`).
+//!
+//! A dedicated controller is an ordinary broker that registers without an address for clients, so
+//! heartbeats, votes and upgrades need no second path.
 
 use std::collections::BTreeSet;
 

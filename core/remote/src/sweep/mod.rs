@@ -3,6 +3,9 @@
 //! It compares the listing with the manifest in both directions, finds records that the catalog has
 //! lost, repacks shared objects, and deletes garbage. It reads nothing but the store, so it runs beside
 //! the machine. Its new objects count only once the controller has accepted them.
+//!
+//! Only a sweep deletes objects, and it goes by the manifests alone. So every object that a
+//! manifest in the store names is there, and each manifest can be restored.
 
 mod garbage;
 mod new_objects;

@@ -2,6 +2,9 @@
 //!
 //! Nothing counts as flushed in a new log until its placement is stored. Otherwise a start without
 //! that log's disk would take the log for empty, and create it again on another one.
+//!
+//! Placements are stored beside the metadata and not in it, because a broker must know the logs of
+//! a missing disk before it reaches a controller.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,7 @@
 //! A leader's high watermark, and its proposals to shrink or expand the in-sync replicas.
+//!
+//! A leader looks at a partition when a message about it arrives, and on a timer only while a
+//! follower lags. A broker has thousands of partitions, so an idle one must cost nothing.
 
 use quipu_log::replica::Role;
 use quipu_log::replica::isr::NotChanged;

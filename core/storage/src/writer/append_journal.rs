@@ -18,6 +18,10 @@
 //! created again.
 //!
 //! The metadata log is synced directly, because the quorum relies on it.
+//!
+//! The appends reach their segments at once, so that readers, tools and a start after `kill -9`
+//! find every record there. Keeping them in memory saved at most a tenth of the CPU time, and took
+//! 70 MiB for 200 partitions.
 
 use std::collections::BTreeSet;
 use std::mem;

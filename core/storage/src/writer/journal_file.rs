@@ -1,6 +1,9 @@
 //! One file of the append journal. It gets a frame only once the round of its last frame and all
 //! earlier rounds are synced. So no two syncs of the file run at once, and only its last frame can be
 //! torn, or follow an append that a power loss has taken.
+//!
+//! Overlapping syncs cannot share a file. Linux reports a failed write once for each open file, a
+//! sync also waits for later writes to its file, and some file systems sync a file in series.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

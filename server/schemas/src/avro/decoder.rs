@@ -1,4 +1,7 @@
 //! Reads Avro's binary encoding, and writes JSON.
+//!
+//! The decoder is Quipu's own so that it can bound its output and its work. Any producer chooses
+//! the bytes, and a few of them can announce millions of empty items.
 
 use base64ct::{Base64, Encoding};
 use serde_json::Value;

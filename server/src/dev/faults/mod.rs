@@ -1,6 +1,9 @@
 //! The faults of a cluster for tests. They are caused from outside the brokers: by signals, by proxies
 //! in front of them, and by ordinary requests. Only a full disk needs a flag of the broker, which
 //! `quipu serve` does not have.
+//!
+//! Applications are thus tested against the real broker, and these faults cannot make a production
+//! broker fail.
 
 mod client_proxy;
 pub(super) mod command;

@@ -1,4 +1,13 @@
 //! R1 to R5: each move that the balancer starts or ends is one that it may make.
+//!
+//! - R1: a move keeps the replication factor, even if it is cancelled. The racks may change if the
+//!   replica's broker leaves.
+//! - R2: only healing or a drain moves an operator's partition. No move goes to a broker that is
+//!   away, cordoned or excluded, and advice is not carried out.
+//! - R3: healing waits for `quipu.balancer.heal.after.ms`.
+//! - R4: a rolling restart moves nothing, as long as no topic is created.
+//! - R5: a broker gets at most `quipu.balancer.moves.per.broker` copies at once. Stuck moves do not
+//!   count.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,6 +2,8 @@
 //!
 //! The claims demand only moves that nothing can stand in the way of: within a rack, or to a rack
 //! that the partition lacks, and to a broker with a vast disk.
+//!
+//! Both skip runs with an impaired partition, which cannot move.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,8 @@
 //! S32: clients get no more than their quota. When a produce or fetch request reaches the machine,
 //! the bytes that were produced or fetched before it was read are within the burst plus the rate
 //! times the time, for every period until now.
+//!
+//! In all, a client may get one request more than that, or its fetches in flight.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,14 @@
 //! H1: an acknowledged record is in the log at the end of the run, at the offset that was returned,
 //! unless it was deleted.
+//!
+//! An impaired partition may be unreadable, and it may lack:
+//! - its records from the first offset that no intact replica held;
+//! - the records of a transaction whose commit marker was among them;
+//! - if it is compacted, the older values of the lost records' keys.
+//!
+//! If a single broker loses a volume, the records that are sent later must still be there. If lost
+//! metadata takes a log start offset back, the deleted records do not return. So H1, H9 and H12
+//! allow gaps below the highest start that a broker has applied.
 
 use std::collections::BTreeMap;
 

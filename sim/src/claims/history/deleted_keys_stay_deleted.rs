@@ -1,5 +1,8 @@
 //! H17: in a compacted topic, a deleted key does not come back, and consumers that keep up see that
 //! it was deleted.
+//!
+//! A consumer may miss a tombstone of the final log in one case: it came later than
+//! `delete.retention.ms`, and another replica had removed the tombstone by then.
 
 use std::collections::BTreeMap;
 

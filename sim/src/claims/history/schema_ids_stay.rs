@@ -1,5 +1,8 @@
 //! H19: an id that the schema registry has answered is never lost, changed or used again, and every
 //! instance finds it at once.
+//!
+//! Damage to `_schemas` excuses the ids that were stored after the damage, and those of deleted
+//! versions. Lost metadata excuses all ids.
 
 use std::collections::BTreeMap;
 

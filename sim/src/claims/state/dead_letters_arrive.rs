@@ -2,6 +2,10 @@
 //! committed, and each dead letter has a true reason.
 //!
 //! That the start offset reaches the end, and so that every letter is written, is part of L.
+//!
+//! The claim skips partitions that may have lost records. It ends once an operator resets or
+//! deletes the group or requests an unclean election, or once the metadata or the group's state is
+//! impaired.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,6 +2,8 @@
 //! one in the compacted part. The files of the replica are compared with what leaders have
 //! appended, so it is also detected if the replica has missed a tombstone or a marker. On a single
 //! broker, a tombstone counts as that value for `delete.retention.ms`.
+//!
+//! The claim skips damaged logs. It decodes records with the broker's own code.
 
 mod keyed_records;
 mod tombstone_ages;

@@ -3,6 +3,10 @@
 //! No damage ends it. It searches the bytes of all disks before each fault that destroys data,
 //! and at the end. Any file counts, also one that is set aside. A batch may go only if DeleteRecords
 //! or its topic's configs ask for that. S23, S28 and T1 judge these deletions more exactly.
+//!
+//! Journals and the unfinished files of a compaction or of a move between disks are no copies. Nor
+//! does a replica count after a fault if its removal was decided before that fault. If a fault has
+//! destroyed all synced copies, a power loss may take the unsynced ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

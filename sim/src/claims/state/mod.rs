@@ -1,4 +1,10 @@
 //! Claims about state: what must be true of every broker after every step.
+//!
+//! Claims about one broker's files and steps skip a log in which a bit was flipped. They skip the
+//! whole broker after lost writes, after its disk was emptied or replaced by an older copy, and
+//! after damage to its metadata or to a file that all logs share. Even then, it may never serve
+//! wrong records. It may refuse to start only after a fault in its metadata, or in a file that all
+//! logs need.
 
 pub mod acknowledged_is_durable;
 pub mod acls_decide;

@@ -1,5 +1,8 @@
 //! T1 and T2: the remote logs in the newest committed metadata, checked against the bucket and the
 //! committed batches at each change.
+//!
+//! An object in the metadata must have the committed batches. No disk may delete records without
+//! such an object, and no object may be deleted while it is in use.
 
 use std::collections::{BTreeMap, BTreeSet};
 

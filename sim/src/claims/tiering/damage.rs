@@ -1,4 +1,6 @@
 //! T12: a restore from a bucket in which one object is missing or has a flipped bit.
+//!
+//! The restore may lose only the records of that object, and must report the loss.
 
 use quipu_client::TopicPartition;
 use quipu_protocol::ids::LogId;

@@ -1,4 +1,6 @@
 //! T9: an object stays for the delete delay after the metadata has given it up.
+//!
+//! The claim skips plans whose clocks jump.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,14 @@
 //! The claims about the remote storage. Clients judge what is read from it like any other record.
+//!
+//! T1, T2 and T5 excuse an impaired partition only for the records that it has lost. T7 applies to
+//! the last restore of a run.
+//!
+//! Once committed metadata is lost, T3 to T7 end. T1 and T2 use the metadata that is left, but
+//! objects may leave gaps until the repair that T8 requires. Several brokers that have lost
+//! metadata may never agree again, so T1 and T8 then check only what each broker deletes.
+//!
+//! T11 also requires that the restored cluster gets its voters and replicas back, and deletes
+//! nothing that it has left out.
 
 pub(crate) mod catalog;
 pub(crate) mod committed;

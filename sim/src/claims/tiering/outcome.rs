@@ -1,4 +1,8 @@
 //! T3 and T4: what the bucket holds once all faults are healed and the clients have ended.
+//!
+//! All closed segments are due for upload. With copies for a restore, so are all stable records and
+//! a manifest that names them. An unused object may stay while cleanup is paused, or if no object
+//! in the metadata has reached its offsets.
 
 use quipu_base::topic_names::{CLUSTER_METADATA, TRANSACTION_STATE};
 use quipu_core::broker::Broker;

@@ -2,6 +2,8 @@
 //!
 //! The records of a transaction are those that its client has sent. Its offsets are found by counting:
 //! each committed transaction of a producer's epoch has one run of batches among the groups' offsets.
+//!
+//! The claim skips plans with wrong clocks, because a restore goes by the clocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,6 +2,9 @@
 //!
 //! A run begins with a leader. Its messages arrive in order, and faults strike while none is under way, except
 //! for a bounded number of races: a message is lost or overtakes others, or a fault strikes in between.
+//!
+//! The search does not use stateright, because the packages in `core` may have no threads, hash
+//! maps or random numbers.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
