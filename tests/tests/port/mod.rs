@@ -1,4 +1,4 @@
-//! Attacks by somebody who can reach the port, one test for each row of `docs/reference/limits.md`. After
+//! Attacks by somebody who can reach the port, as `docs/reference/limits.md` describes them. After
 //! each attack, an honest client must still be served.
 
 mod admin;
