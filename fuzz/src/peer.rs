@@ -9,8 +9,10 @@ use quipu_protocol::ids::{LeaderEpoch, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::record::batch::{HEADER_BYTES, LENGTH_OVERHEAD, crc32c};
 use quipu_step::peer::frame::{PREFIX_BYTES, decode, encode};
-use quipu_step::peer::handshake::{HandshakeError, Hello, Reception};
+use quipu_step::peer::handshake::{Hello, Reception};
 use quipu_step::peer::message::PeerMessage;
+use quipu_step::peer::refusal::Refusal;
+use quipu_step::peer::release_1_0;
 use quipu_step::peer::stream_prefix::{self, FRONT};
 
 /// Runs one input. The first byte of `data` selects the form of the rest.
@@ -19,8 +21,11 @@ pub fn run(data: &[u8]) {
     match form % 5 {
         0 => judge(Bytes::copy_from_slice(rest)),
         1 => carry(rest),
-        2 => greet(Hello::read(rest), Hello::to_bytes, Hello::read),
-        3 => greet(Reception::read(rest), Reception::to_bytes, Reception::read),
+        2 => greet(release_1_0::read_hello(rest), Hello::to_bytes, release_1_0::read_hello),
+        3 => {
+            let answer = Reception::read(rest).map(release_1_0::typed);
+            greet(answer, Reception::to_bytes, Reception::read);
+        }
         _ => {
             if let Some(first) = rest.first_chunk() {
                 let _ = stream_prefix::check(*first);
@@ -63,9 +68,9 @@ fn carry(bytes: &[u8]) {
 }
 
 fn greet<T: PartialEq + Debug>(
-    read: Result<T, HandshakeError>,
+    read: Result<T, Refusal>,
     write: impl Fn(&T) -> Vec<u8>,
-    again: impl Fn(&[u8]) -> Result<T, HandshakeError>,
+    again: impl Fn(&[u8]) -> Result<T, Refusal>,
 ) {
     let Ok(greeting) = read else { return };
     let written = write(&greeting);

@@ -22,8 +22,10 @@ use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::{ApiKey, decode_response};
 use quipu_sim::attacks::{Form, Rights};
 use quipu_step::peer::frame as peer_frame;
-use quipu_step::peer::handshake::{Me, Reception};
+use quipu_step::peer::handshake::{Hello, Me, Reception};
 use quipu_step::peer::message::{FromController, PeerMessage};
+use quipu_step::peer::probe;
+use quipu_step::peer::refusal::Refusal;
 use quipu_step::peer::stream_prefix::FRONT;
 
 fn main() {
@@ -188,21 +190,30 @@ fn peers() {
     }
     controllers();
     write("peer", "batch", &[&[1], &batch.to_bytes()[..]].concat());
+    greetings();
+}
+
+fn greetings() {
     let (id, cluster) = (BrokerId(1), Some("A".to_owned()));
     let me =
         Me { cluster, id, directory: [7; 16], incarnation: 9, address: None, runs: vec![7, 9] };
     let greeting = |bytes: Vec<u8>| bytes[FRONT.len() + peer_frame::PREFIX_BYTES..].to_vec();
     write("peer", "hello", &[&[2][..], &greeting(me.hello(BrokerId(2)).to_bytes())].concat());
-    write(
-        "peer",
-        "welcome",
-        &[&[3][..], &greeting(Reception::Welcome(me.welcome(3)).to_bytes())].concat(),
-    );
-    write(
-        "peer",
-        "unwelcome",
-        &[&[3][..], &greeting(Reception::refused("no").to_bytes())].concat(),
-    );
+
+    // A probe of 1.0.0 ends before the runs.
+    let old_probe = greeting(Hello { protocol: 2, ..probe::request(id, probe::FOR_ID) }.to_bytes());
+    write("peer", "probe-of-1.0.0", &[&[2], &old_probe[..old_probe.len() - 1]].concat());
+
+    let unknown = Refusal::UnknownBroker { from: id, id: BrokerId(2), known: vec![BrokerId(3)] };
+    let answers = [
+        ("welcome", Reception::Welcome(me.welcome())),
+        ("unwelcome", Reception::Refused(unknown)),
+        ("voters", Reception::Voters([(id, "a:1".to_owned())].into())),
+        ("voters-of-1.0.0", Reception::Text("the voters are 1@a:1".to_owned())),
+    ];
+    for (name, answer) in answers {
+        write("peer", name, &[&[3][..], &greeting(answer.to_bytes())].concat());
+    }
     write("peer", "front", &[&[4][..], &FRONT].concat());
 }
 

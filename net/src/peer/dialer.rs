@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_step::peer::frame::KEEP_ALIVE;
-use quipu_step::peer::handshake::{Hello, Reception, SPEAKS, newest_read, validate_welcome};
+use quipu_step::peer::handshake::{Hello, Reception, SPEAKS, recent_enough, validate_welcome};
 use quipu_step::peer::message::Channel;
+use quipu_step::peer::refusal::Refusal;
+use quipu_step::peer::release_1_0;
 use quipu_transport::rt::{self, Either, WriteSide};
 
 use crate::peer::connect;
@@ -30,15 +31,10 @@ const STEADY: Duration = Duration::from_secs(1);
 /// Maintains a link until it is no longer wanted.
 pub(super) async fn maintain(shared: Arc<Shared>, link: Arc<Link>) {
     let unwanted = rt::first(shared.phases.at_least(Phase::Stopped), link.end.notified());
-    let dialer = |channel| Dialer {
-        shared: &shared,
-        link: &link,
-        channel,
-        outage: Outage::default(),
-        protocol: SPEAKS,
-    };
+    let dialer =
+        |channel| Dialer { shared: &shared, link: &link, channel, outage: Outage::default() };
 
-    // Only a leader needs the connection for records, and older releases do not know it.
+    // Only a leader needs the connection for records.
     let records = async {
         if link.channel(Channel::Records).status().waiting == 0 {
             link.channel(Channel::Records).queued().await;
@@ -57,9 +53,6 @@ struct Dialer<'a> {
     link: &'a Link,
     channel: Channel,
     outage: Outage,
-    /// The version of the protocol to speak: the newest one, or an older one that the other broker
-    /// has asked for.
-    protocol: u16,
 }
 
 /// A connection whose handshake is complete.
@@ -91,28 +84,14 @@ impl Dialer<'_> {
                     }
                     Down::Lost(why)
                 }
-                Err(Down::Refused(why)) if self.falls_back_to_older(&why) => continue,
                 Err(down) => down,
             };
 
-            // The other broker may run another release by the next attempt.
-            self.protocol = SPEAKS;
             failed += 1;
             self.report_down(&down);
             rt::sleep(self.shared.limits.backoff.pause(self.shared.seed, self.link.to, failed))
                 .await;
         }
-    }
-
-    /// Returns whether the other broker refuses this version of the protocol but reads an older
-    /// one. The link uses the older version from now on.
-    fn falls_back_to_older(&mut self, refusal: &str) -> bool {
-        let older = newest_read(refusal).filter(|version| *version < self.protocol);
-        let has_records = |version: &u16| *version >= FeatureLevel::WINDOWS.oldest_protocol();
-        let older =
-            older.filter(|version| self.channel == Channel::Control || has_records(version));
-        self.protocol = older.unwrap_or(self.protocol);
-        older.is_some()
     }
 
     fn report_up(&mut self, incarnation: u64) {
@@ -160,8 +139,21 @@ impl Dialer<'_> {
         }
     }
 
-    /// Connects and exchanges handshakes.
+    /// Connects in the newest version of the protocol that the other broker reads. Each attempt
+    /// begins with the newest one, because that broker may have been upgraded since the last.
     async fn connect(&self) -> Result<Established, Down> {
+        match self.connect_in(SPEAKS).await {
+            Err(Down::RefusedInText(_)) => {
+                let oldest = self.shared.table().oldest_protocol;
+                recent_enough(self.link.to, release_1_0::PROTOCOL, oldest)?;
+                self.connect_in(release_1_0::PROTOCOL).await
+            }
+            connected => connected,
+        }
+    }
+
+    /// Connects and exchanges handshakes in one version of the protocol.
+    async fn connect_in(&self, protocol: u16) -> Result<Established, Down> {
         let limits = &self.shared.limits;
         let (host, port) = split(&self.link.address).ok_or_else(|| {
             Down::Refused(format!("{:?} is not host:port: correct quipu.voters", self.link.address))
@@ -178,18 +170,19 @@ impl Dialer<'_> {
         })?;
 
         let completed =
-            rt::timeout(limits.handshake, self.handshake(Stream::new(read), write)).await;
+            rt::timeout(limits.handshake, self.handshake(protocol, Stream::new(read), write)).await;
         completed.unwrap_or(Err(LinkError::HandshakeTimedOut(limits.handshake).into()))
     }
 
     async fn handshake(
         &self,
+        protocol: u16,
         mut stream: Stream,
         mut write: WriteSide,
     ) -> Result<Established, Down> {
         let me = self.shared.me();
         let to = self.link.to;
-        let hello = Hello { channel: self.channel, ..me.hello_in(self.protocol, to) };
+        let hello = Hello { protocol, channel: self.channel, ..me.hello(to) };
         let mut pieces = VecDeque::from([Bytes::from(hello.to_bytes())]);
         write_all(&mut write, &mut pieces).await.map_err(LinkError::Stream)?;
 
@@ -204,14 +197,15 @@ impl Dialer<'_> {
             Err(error) => return Err(Down::Refused(error.to_string())),
         };
 
-        match Reception::read(&answer).map_err(|why| Down::Refused(why.to_string()))? {
+        match release_1_0::typed(Reception::read(&answer)?) {
             Reception::Welcome(welcome) => {
-                validate_welcome(&welcome, &me, to)
-                    .map_err(|why| Down::Refused(why.to_string()))?;
-                self.shared.report_handshake(welcome.speaker(self.protocol));
+                validate_welcome(&welcome, &me, to)?;
+                self.shared.report_handshake(welcome.speaker(protocol));
                 Ok(Established { stream, write, incarnation: welcome.incarnation })
             }
-            Reception::Refused(why) => Err(Down::Refused(why)),
+            Reception::Refused(why) => Err(why.into()),
+            Reception::Text(why) => Err(Down::RefusedInText(why)),
+            Reception::Id(_) | Reception::Voters(_) => Err(Refusal::Malformed.into()),
         }
     }
 
@@ -248,7 +242,7 @@ impl Dialer<'_> {
         let up_since = self.shared.clock.mono();
 
         loop {
-            let taken = self.outgoing().take(&mut pieces, up_since, self.protocol);
+            let taken = self.outgoing().take(&mut pieces, up_since);
             add(&stats.dropped, taken.dropped);
             if pieces.is_empty() {
                 let keep_alive = self.shared.limits.keep_alive;

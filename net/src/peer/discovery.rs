@@ -1,7 +1,7 @@
 //! Finds the voters before a node starts: their ids by their addresses, or both from a member. It
 //! answers requests for its own id meanwhile.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
@@ -9,14 +9,16 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quipu_protocol::ids::BrokerId;
-use quipu_step::peer::handshake::{self, Hello, Reception};
-use quipu_step::peer::{id_probe, join_probe};
+use quipu_step::peer::handshake::{Hello, Reception};
+use quipu_step::peer::refusal::Refusal;
+use quipu_step::peer::{probe, release_1_0};
 use quipu_transport::rt::{self, Listener, ReadSide, WriteSide};
 use quipu_transport::security::Security;
 
 use crate::node::bind_for_peers;
 use crate::peer::connect;
-use crate::peer::error::{DiscoveryError, HandshakeReadError, InvalidFrame};
+use crate::peer::error::{DiscoveryError, HandshakeReadError};
+use crate::peer::inbound::write_answer;
 use crate::peer::stream::Stream;
 use crate::socket_writes::write_all;
 
@@ -51,23 +53,23 @@ impl Discovery {
         loop {
             match self.listener.accept().await {
                 Ok((read, write, _)) => {
-                    rt::timeout(TIMEOUT, self.refuse((read, write))).await;
+                    rt::timeout(TIMEOUT, self.answer_one((read, write))).await;
                 }
                 Err(_) => rt::sleep(PAUSE).await,
             }
         }
     }
 
-    async fn refuse(&self, halves: (ReadSide, WriteSide)) -> Option<()> {
+    async fn answer_one(&self, halves: (ReadSide, WriteSide)) -> Option<()> {
         let ((read, mut write), _) = self.security.accept(halves).await.ok()?;
-        let hello = Hello::read(&Stream::new(read).read_handshake().await.ok()?).ok()?;
-        let refusal =
-            handshake::validate_hello(&hello, &id_probe::unopened(self.id), &BTreeSet::new()).err();
-        let why = refusal.map(|why| why.to_string()).unwrap_or_else(|| {
-            "it still waits for all of its controller.quorum.bootstrap.servers".into()
-        });
+        let hello = Stream::new(read).read_handshake().await.ok()?;
+        let answer = match release_1_0::read_hello(&hello).map(|hello| hello.to) {
+            Ok(probe::FOR_ID) => Reception::Id(self.id),
+            Ok(_) => Reception::refused(Refusal::Starting(self.id)),
+            Err(why) => Reception::refused(why),
+        };
 
-        write_all(&mut write, Reception::refused(&why).to_bytes().into()).await.ok()
+        write_answer(&mut write, &hello, answer).await.ok()
     }
 
     /// Asks each host and port once. Returns the id of the node there, or why it is not known.
@@ -79,31 +81,51 @@ impl Discovery {
     /// Asks a member of a cluster for the voters and their addresses.
     ///
     /// # Errors
-    /// Fails if it does not answer, is still looking for the voters itself, or is of an earlier
-    /// release.
+    /// Fails if it does not answer, is still looking for the voters itself, or is of a release
+    /// that cannot share a cluster with this one.
     pub async fn ask_for_voters(
         &self,
         host: &str,
         port: u16,
     ) -> Result<BTreeMap<BrokerId, String>, DiscoveryError> {
-        match self.probe(host, port, join_probe::request(self.id)).await? {
-            Reception::Refused(why) => join_probe::answered(&why).ok_or(DiscoveryError::NoVoters),
-            Reception::Welcome(_) => Err(DiscoveryError::NoVoters),
+        match self.probe(host, port, probe::FOR_VOTERS).await? {
+            Reception::Voters(voters) => Ok(voters),
+            Reception::Refused(why) => Err(why.into()),
+            _ => Err(DiscoveryError::NoVoters),
         }
     }
 
     async fn ask_one(&self, host: &str, port: u16) -> Result<BrokerId, DiscoveryError> {
-        match self.probe(host, port, id_probe::request(self.id)).await? {
-            Reception::Refused(why) => id_probe::answered(&why).ok_or(DiscoveryError::Refused(why)),
-            Reception::Welcome(welcome) => Ok(welcome.from),
+        match self.probe(host, port, probe::FOR_ID).await? {
+            Reception::Id(id) => Ok(id),
+            Reception::Refused(why) => Err(why.into()),
+            _ => Err(Refusal::Malformed.into()),
         }
     }
 
+    /// Asks a question in the newest version of the protocol that the other node reads.
     async fn probe(
         &self,
         host: &str,
         port: u16,
-        hello: Hello,
+        question: BrokerId,
+    ) -> Result<Reception, DiscoveryError> {
+        let hello = probe::request(self.id, question);
+
+        match self.exchange(host, port, &hello).await? {
+            Reception::Text(_) => {
+                let hello = Hello { protocol: release_1_0::PROTOCOL, ..hello };
+                self.exchange(host, port, &hello).await.map(release_1_0::typed)
+            }
+            answer => Ok(answer),
+        }
+    }
+
+    async fn exchange(
+        &self,
+        host: &str,
+        port: u16,
+        hello: &Hello,
     ) -> Result<Reception, DiscoveryError> {
         let (read, mut write) = connect::open(&self.security, host, port, TIMEOUT).await?;
         let exchange = async {
@@ -115,9 +137,7 @@ impl Discovery {
                 answer => answer?,
             };
 
-            let reception = Reception::read(&answer);
-            Ok(reception
-                .map_err(|why| HandshakeReadError::Invalid(InvalidFrame::Handshake(why)))?)
+            Ok(Reception::read(&answer)?)
         };
 
         rt::timeout(TIMEOUT, exchange).await.unwrap_or(Err(DiscoveryError::TimedOut))

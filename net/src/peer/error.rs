@@ -3,9 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-use quipu_protocol::ids::BrokerId;
 use quipu_step::peer::frame::FrameError;
-use quipu_step::peer::handshake::HandshakeError;
+use quipu_step::peer::refusal::Refusal;
 use quipu_step::peer::stream_prefix::ForeignStream;
 use quipu_transport::client::ConnectError;
 use quipu_transport::security::HandshakeFailure;
@@ -16,9 +15,6 @@ pub enum InvalidFrame {
     /// Its length or its contents are invalid.
     #[error(transparent)]
     Frame(#[from] FrameError),
-    /// It is no valid handshake.
-    #[error(transparent)]
-    Handshake(#[from] HandshakeError),
     /// The stream is of another protocol.
     #[error(transparent)]
     Foreign(#[from] ForeignStream),
@@ -84,32 +80,6 @@ pub(super) enum LinkError {
     Stream(#[from] StreamError),
 }
 
-/// The reason why a broker is not admitted. It is sent to that broker.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum AdmitError {
-    /// Its handshake is invalid, or not meant for this broker, for this reason.
-    #[error("{0}")]
-    Handshake(HandshakeError),
-    /// Another process with its id is connected, and answers at its address.
-    #[error(
-        "another process of broker {from} runs at {address}: a copy of its directory, or a broker \
-         with its node.id, cannot join until that one has stopped or timed out"
-    )]
-    RunsElsewhere { from: BrokerId, address: String },
-    /// It has no known address, and too many such brokers are connected.
-    #[error(
-        "broker {me} does not know broker {from}, and already accepts {limit} other unknown brokers"
-    )]
-    TooManyGuests {
-        /// This broker.
-        me: BrokerId,
-        /// The other broker.
-        from: BrokerId,
-        /// The most brokers without a known address.
-        limit: usize,
-    },
-}
-
 /// The reason why the handshake of an accepted connection has failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum InboundError {
@@ -124,7 +94,7 @@ pub(super) enum InboundError {
     Read(#[from] HandshakeReadError),
     /// The other broker is refused.
     #[error(transparent)]
-    NotAdmitted(#[from] AdmitError),
+    NotAdmitted(#[from] Refusal),
     /// The answer cannot be written.
     #[error("the reply to its greeting could not be sent: {0}")]
     ReplyNotSent(io::Error),
@@ -134,7 +104,7 @@ pub(super) enum InboundError {
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {
     /// The other node does not name the voters.
-    #[error("it names no voters: it is still starting, or runs a release without --join")]
+    #[error("it names no voters: it is still starting")]
     NoVoters,
     /// The node has not answered in time.
     #[error("no answer in time")]
@@ -151,7 +121,7 @@ pub enum DiscoveryError {
          certificate must be signed by an authority in its truststore"
     )]
     UnansweredAfterTls(StreamError),
-    /// The node has refused for this reason, without naming its id.
-    #[error("{0}")]
-    Refused(String),
+    /// The node has refused the question, or its answer is invalid.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
 }

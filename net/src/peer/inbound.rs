@@ -1,6 +1,7 @@
 //! The task that reads one accepted connection of another broker: first the handshake, then every
 //! message, until it ends.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +12,11 @@ use quipu_step::peer::frame::{self, KEEP_ALIVE, LARGEST_FRAME, PROGRESS_INTERVAL
 use quipu_step::peer::handshake::{Hello, Reception};
 use quipu_step::peer::message::{Channel, PeerMessage};
 use quipu_step::peer::stream_prefix::ForeignStream;
-use quipu_step::peer::{id_probe, join_probe, kafka_clients};
+use quipu_step::peer::{kafka_clients, probe, release_1_0};
 use quipu_transport::rt::{self, Either, OwnedSemaphorePermit, ReadSide, WriteSide};
 use quipu_transport::security::HandshakeFailure;
 
-use crate::peer::error::{AdmitError, HandshakeReadError, InboundError, InvalidFrame, StreamError};
+use crate::peer::error::{HandshakeReadError, InboundError, InvalidFrame, StreamError};
 use crate::peer::event::{Deliver, PeerEvent};
 use crate::peer::link_changes;
 use crate::peer::shared::{InboundConnection, Shared};
@@ -132,31 +133,41 @@ async fn handshake(
         read => read?,
     };
 
-    let hello = Hello::read(&bytes);
-    if let Some(hello) = hello.as_ref().ok().filter(|hello| join_probe::is_request(hello)) {
-        let answer =
-            Reception::refused(&join_probe::answer(&shared.table().members_for(hello.from)));
+    let hello = release_1_0::read_hello(&bytes);
+    if let Some(answer) = hello.as_ref().ok().and_then(|hello| answer_probe(shared, hello)) {
         // The other side asks again if it gets no answer.
-        let _ = write_all(&mut write, Bytes::from(answer.to_bytes())).await;
+        let _ = write_answer(&mut write, &bytes, answer).await;
         return Ok(None);
     }
 
-    let is_probe = hello.as_ref().is_ok_and(id_probe::is_request);
-
-    let admitted =
-        hello.map_err(AdmitError::Handshake).and_then(|hello| link_changes::admit(shared, &hello));
-    let reception = match &admitted {
-        Ok(inbound) => Reception::Welcome(shared.me().welcome(inbound.identity.protocol)),
-        Err(why) => Reception::refused(&why.to_string()),
+    let admitted = hello.and_then(|hello| link_changes::admit(shared, &hello));
+    let answer = match &admitted {
+        Ok(_) => Reception::Welcome(shared.me().welcome()),
+        Err(why) => Reception::refused(why.clone()),
     };
-    let written = write_all(&mut write, Bytes::from(reception.to_bytes())).await;
-    if is_probe {
-        return Ok(None);
-    }
+    let written = write_answer(&mut write, &bytes, answer).await;
 
     let inbound = admitted?;
     written.map_err(InboundError::ReplyNotSent)?;
     Ok(Some((inbound, stream, write)))
+}
+
+/// Returns the answer to a hello that only asks for the id of this node or for the voters.
+fn answer_probe(shared: &Shared, hello: &Hello) -> Option<Reception> {
+    match hello.to {
+        probe::FOR_ID => Some(Reception::Id(shared.me().id)),
+        probe::FOR_VOTERS => Some(probe::voters(shared.table().members_for(hello.from))),
+        _ => None,
+    }
+}
+
+/// Writes the answer to a hello, in the form that its sender reads.
+pub(super) async fn write_answer(
+    write: &mut WriteSide,
+    hello: &[u8],
+    answer: Reception,
+) -> io::Result<()> {
+    write_all(write, release_1_0::readable_for(hello, answer).to_bytes().into()).await
 }
 
 /// Answers the first requests of a Kafka client, so that it reports an error at once.

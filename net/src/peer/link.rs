@@ -137,11 +137,10 @@ impl Outgoing {
         self.state.lock().expect("no panic under this lock")
     }
 
-    /// Queues a message. Returns how many of the oldest messages were dropped for it. `protocol` is
-    /// the first version of the protocol that has the message.
-    pub(super) fn push(&self, pieces: Vec<Bytes>, now: Instant, protocol: u16) -> usize {
+    /// Queues a message. Returns how many of the oldest messages were dropped for it.
+    pub(super) fn push(&self, pieces: Vec<Bytes>, now: Instant) -> usize {
         let mut state = self.state();
-        let dropped = state.queue.push(pieces, now, protocol);
+        let dropped = state.queue.push(pieces, now);
         state.dropped += dropped as u64;
         drop(state);
         self.queued.notify_one();
@@ -149,9 +148,9 @@ impl Outgoing {
     }
 
     /// See [`Queue::take`].
-    pub(super) fn take(&self, into: &mut VecDeque<Bytes>, now: Instant, protocol: u16) -> Taken {
+    pub(super) fn take(&self, into: &mut VecDeque<Bytes>, now: Instant) -> Taken {
         let mut state = self.state();
-        let taken = state.queue.take(into, now, protocol);
+        let taken = state.queue.take(into, now);
         state.is_writing = taken.messages > 0;
         state.dropped += taken.dropped as u64;
         taken

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use quipu_protocol::ids::BrokerId;
 use quipu_step::peer::handshake::{self, Hello, Me};
 use quipu_step::peer::message::Channel;
+use quipu_step::peer::refusal::Refusal;
 use quipu_transport::rt::Notify;
 
 use crate::peer::dialer;
-use crate::peer::error::AdmitError;
 use crate::peer::link::Link;
 use crate::peer::queue::Queue;
 use crate::peer::shared::{InboundConnection, InboundEntry, PeerTable, Shared};
@@ -118,12 +118,12 @@ fn start_link(shared: &Arc<Shared>, table: &mut PeerTable, to: BrokerId, address
 /// connection.
 ///
 /// # Errors
-/// Returns the reason for a refusal: see [`handshake::judge`].
-pub(super) fn admit(shared: &Arc<Shared>, hello: &Hello) -> Result<InboundConnection, AdmitError> {
+/// Returns the reason for a refusal: see [`handshake::validate_hello`].
+pub(super) fn admit(shared: &Arc<Shared>, hello: &Hello) -> Result<InboundConnection, Refusal> {
     let mut table = shared.table();
     let expected: BTreeSet<BrokerId> = table.links.keys().copied().collect();
-    handshake::validate_hello(hello, &table.me, &expected).map_err(AdmitError::Handshake)?;
-    handshake::recent_enough(hello, table.oldest_protocol).map_err(AdmitError::Handshake)?;
+    handshake::validate_hello(hello, &table.me, &expected)?;
+    handshake::recent_enough(hello.from, hello.protocol, table.oldest_protocol)?;
     check_only_process(&table, hello)?;
     admit_guest(shared, &mut table, hello)?;
 
@@ -157,7 +157,7 @@ pub(super) fn admit(shared: &Arc<Shared>, hello: &Hello) -> Result<InboundConnec
 }
 
 /// Keeps a second process with a broker's id from displacing the one that answers at its address.
-fn check_only_process(table: &PeerTable, hello: &Hello) -> Result<(), AdmitError> {
+fn check_only_process(table: &PeerTable, hello: &Hello) -> Result<(), Refusal> {
     let from = hello.from;
     let Some(link) = table.links.get(&from) else { return Ok(()) };
 
@@ -165,18 +165,14 @@ fn check_only_process(table: &PeerTable, hello: &Hello) -> Result<(), AdmitError
     let connected = table.inbound.get(&(from, Channel::Control)).map(|entry| entry.incarnation);
 
     if answering == connected && answering.is_some_and(|run| run != hello.incarnation) {
-        return Err(AdmitError::RunsElsewhere { from, address: link.address.clone() });
+        return Err(Refusal::RunsElsewhere { from, address: link.address.clone() });
     }
     Ok(())
 }
 
 /// Opens a link to a broker without a known address, at the address in its handshake. The link
 /// lasts until an address is known or the broker's connection ends.
-fn admit_guest(
-    shared: &Arc<Shared>,
-    table: &mut PeerTable,
-    hello: &Hello,
-) -> Result<(), AdmitError> {
+fn admit_guest(shared: &Arc<Shared>, table: &mut PeerTable, hello: &Hello) -> Result<(), Refusal> {
     let from = hello.from;
     let is_known = table.links.contains_key(&from) && !table.guests.contains(&from);
     let Some(address) = hello.address.as_ref().filter(|_| !is_known) else { return Ok(()) };
@@ -185,11 +181,7 @@ fn admit_guest(
     }
 
     if table.guests.len() >= shared.limits.guests && !table.guests.contains(&from) {
-        return Err(AdmitError::TooManyGuests {
-            me: table.me.id,
-            from,
-            limit: shared.limits.guests,
-        });
+        return Err(Refusal::TooManyGuests { id: table.me.id, from, limit: shared.limits.guests });
     }
 
     table.guests.insert(from);

@@ -123,7 +123,7 @@ impl Peers {
     /// too large for a frame.
     pub fn send(&self, to: BrokerId, message: PeerMessage) {
         match frame::encode(&message) {
-            Ok(pieces) => self.shared.send(to, message.channel(), pieces, message.protocol()),
+            Ok(pieces) => self.shared.send(to, message.channel(), pieces),
             Err(why) => {
                 add(&self.shared.stats.dropped, 1);
                 tracing::warn!(broker = to.0, "a message to broker {to} was dropped: {why}");

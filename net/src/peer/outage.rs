@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quipu_protocol::time::Instant;
+use quipu_step::peer::refusal::Refusal;
 
 use crate::peer::error::LinkError;
 
@@ -21,6 +22,15 @@ pub(super) enum Down {
     /// The other side refuses the connection, or is not the broker that was expected.
     #[error("refused: {0}")]
     Refused(String),
+    /// The other side refuses the connection in text, as releases up to 1.0.0 do.
+    #[error("refused: {0}")]
+    RefusedInText(String),
+}
+
+impl From<Refusal> for Down {
+    fn from(why: Refusal) -> Down {
+        Down::Refused(why.to_string())
+    }
 }
 
 /// What has been logged since the link was last up for long enough.
@@ -47,7 +57,7 @@ impl Outage {
                 self.lost |= is_first;
                 is_first
             }
-            Down::Refused(why) => {
+            Down::Refused(why) | Down::RefusedInText(why) => {
                 let is_new = self.refusals.len() < REFUSALS && !self.refusals.contains(why);
                 if is_new {
                     self.refusals.push(why.clone());

@@ -32,8 +32,6 @@ struct Frame {
     pieces: Vec<Bytes>,
     bytes: usize,
     queued_at: Instant,
-    /// The first version of the protocol that has this message.
-    protocol: u16,
 }
 
 /// The result of [`Queue::take`].
@@ -41,7 +39,7 @@ struct Frame {
 pub(super) struct Taken {
     /// Messages to be written.
     pub(super) messages: usize,
-    /// Messages that had waited for too long, or that the other broker cannot read.
+    /// Messages that had waited for too long.
     pub(super) dropped: usize,
 }
 
@@ -57,9 +55,9 @@ impl Queue {
 
     /// Queues a message. Returns how many of the oldest messages were dropped for it. The newest
     /// one always stays.
-    pub(super) fn push(&mut self, pieces: Vec<Bytes>, now: Instant, protocol: u16) -> usize {
+    pub(super) fn push(&mut self, pieces: Vec<Bytes>, now: Instant) -> usize {
         let bytes = pieces.iter().map(Bytes::len).sum();
-        self.frames.push_back(Frame { pieces, bytes, queued_at: now, protocol });
+        self.frames.push_back(Frame { pieces, bytes, queued_at: now });
         self.bytes += bytes;
 
         let mut dropped = 0;
@@ -77,19 +75,13 @@ impl Queue {
     /// fit into one write.
     ///
     /// Messages that had waited for too long at `now` are dropped. Their senders have tried again or timed
-    /// out long ago, and after an outage the same request would be answered many times. Messages
-    /// that the link's version of the protocol does not have are dropped too.
-    pub(super) fn take(
-        &mut self,
-        into: &mut VecDeque<Bytes>,
-        now: Instant,
-        protocol: u16,
-    ) -> Taken {
+    /// out long ago, and after an outage the same request would be answered many times.
+    pub(super) fn take(&mut self, into: &mut VecDeque<Bytes>, now: Instant) -> Taken {
         let mut taken = Taken::default();
         let mut bytes = 0;
         while bytes < GATHER_BYTES {
             let Some(frame) = self.pop() else { break };
-            if now.since(frame.queued_at) > self.bounds.wait || frame.protocol > protocol {
+            if now.since(frame.queued_at) > self.bounds.wait {
                 taken.dropped += 1;
                 continue;
             }
@@ -130,14 +122,14 @@ mod tests {
 
     fn fills(queue: &mut Queue) -> Vec<u8> {
         let mut pieces = VecDeque::new();
-        while queue.take(&mut pieces, NOW, 2).messages > 0 {}
+        while queue.take(&mut pieces, NOW).messages > 0 {}
         pieces.iter().step_by(2).map(|piece| piece[0]).collect()
     }
 
     #[test]
     fn oldest_messages_are_dropped_over_the_count_limit() {
         let mut queue = queue(3, 1000);
-        let dropped: Vec<usize> = (1..=5).map(|fill| queue.push(frame(10, fill), NOW, 2)).collect();
+        let dropped: Vec<usize> = (1..=5).map(|fill| queue.push(frame(10, fill), NOW)).collect();
         assert_eq!(dropped, [0, 0, 0, 1, 1]);
         assert_eq!(queue.waiting(), (3, 30));
         assert_eq!(fills(&mut queue), [3, 4, 5]);
@@ -147,48 +139,35 @@ mod tests {
     #[test]
     fn oldest_messages_are_dropped_over_the_size_limit() {
         let mut queue = queue(100, 1000);
-        assert_eq!((1..=4).map(|fill| queue.push(frame(400, fill), NOW, 2)).sum::<usize>(), 2);
+        assert_eq!((1..=4).map(|fill| queue.push(frame(400, fill), NOW)).sum::<usize>(), 2);
         assert_eq!(queue.waiting(), (2, 800));
-        assert_eq!(queue.push(frame(5000, 9), NOW, 2), 2, "it stays alone");
+        assert_eq!(queue.push(frame(5000, 9), NOW), 2, "it stays alone");
         assert_eq!(queue.waiting(), (1, 5000));
-        assert_eq!(queue.push(frame(10, 10), NOW, 2), 1);
+        assert_eq!(queue.push(frame(10, 10), NOW), 1);
         assert_eq!(fills(&mut queue), [10]);
     }
 
     #[test]
     fn expired_messages_are_not_written() {
         let mut queue = queue(100, 1000);
-        queue.push(frame(10, 1), NOW, 2);
-        queue.push(frame(10, 2), NOW.after_ms(1000), 2);
-        queue.push(frame(10, 3), NOW.after_ms(1001), 2);
+        queue.push(frame(10, 1), NOW);
+        queue.push(frame(10, 2), NOW.after_ms(1000));
+        queue.push(frame(10, 3), NOW.after_ms(1001));
 
         let mut pieces = VecDeque::new();
-        assert_eq!(
-            queue.take(&mut pieces, NOW.after_ms(3000), 2),
-            Taken { messages: 2, dropped: 1 }
-        );
+        assert_eq!(queue.take(&mut pieces, NOW.after_ms(3000)), Taken { messages: 2, dropped: 1 });
         assert_eq!(pieces[0][0], 2);
         assert_eq!(queue.waiting(), (0, 0));
-    }
-
-    #[test]
-    fn message_that_the_peer_cannot_decode_is_dropped() {
-        let mut queue = queue(100, 1000);
-        queue.push(frame(10, 1), NOW, 3);
-        queue.push(frame(10, 2), NOW, 2);
-        let mut pieces = VecDeque::new();
-        assert_eq!(queue.take(&mut pieces, NOW, 2), Taken { messages: 1, dropped: 1 });
-        assert_eq!(pieces[0][0], 2);
     }
 
     #[test]
     fn messages_taken_together_fit_one_write() {
         let mut queue = queue(100, 1 << 30);
         for fill in 1..=6 {
-            queue.push(frame(100 * 1024, fill), NOW, 2);
+            queue.push(frame(100 * 1024, fill), NOW);
         }
         let mut pieces = VecDeque::new();
-        assert_eq!(queue.take(&mut pieces, NOW, 2).messages, 3);
+        assert_eq!(queue.take(&mut pieces, NOW).messages, 3);
         assert_eq!(queue.waiting(), (3, 300 * 1024));
     }
 }

@@ -183,12 +183,12 @@ impl Shared {
     }
 
     /// Queues an encoded message.
-    pub(super) fn send(&self, to: BrokerId, channel: Channel, pieces: Vec<Bytes>, protocol: u16) {
+    pub(super) fn send(&self, to: BrokerId, channel: Channel, pieces: Vec<Bytes>) {
         let now = self.clock.mono();
         let dropped = match self.table().links.get(&to) {
             Some(link) => {
                 link.need();
-                link.channel(channel).push(pieces, now, protocol)
+                link.channel(channel).push(pieces, now)
             }
             None => 1,
         };

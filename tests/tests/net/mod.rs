@@ -11,6 +11,7 @@ mod order;
 mod peer;
 mod peers;
 mod quotas;
+mod releases;
 mod slow_disk;
 mod slow_links;
 mod slow_readers;

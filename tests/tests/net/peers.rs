@@ -11,7 +11,7 @@ use quipu_net::peer::PeerLimits;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::wire::messages::metadata::MetadataRequest;
-use quipu_step::peer::handshake::{Hello, Me, READS, Reception};
+use quipu_step::peer::handshake::{Hello, Me, Reception};
 use quipu_step::peer::message::{Carried, Channel, PeerMessage};
 
 use super::peer::{
@@ -22,7 +22,7 @@ use crate::server::Server;
 
 /// Starts broker 2, which accepts broker 1. Also returns the listener at broker 1's address, which
 /// never answers.
-fn listening(change: impl FnOnce(&mut PeerLimits)) -> (Broker, TcpListener) {
+pub(super) fn listening(change: impl FnOnce(&mut PeerLimits)) -> (Broker, TcpListener) {
     let broker = Broker::start_with(2, change);
     let mute = mute();
     broker.know(&[(BrokerId(1), mute.local_addr().unwrap())]);
@@ -117,7 +117,7 @@ fn greeting_for_another_broker_is_refused_with_a_reason() {
         let Reception::Refused(why) = stranger.reception() else {
             panic!("{words}: it was welcome")
         };
-        assert!(why.contains(words), "{words}: {why}");
+        assert!(why.to_string().contains(words), "{words}: {why}");
         assert!(stranger.is_closed());
     }
     // A refusal is counted after its connection is closed.
@@ -225,7 +225,7 @@ fn late_answer_of_an_ended_run_has_its_successor_greet_again() {
     let (mut successor, _) = Stranger::greet(1, &broker);
 
     let earlier = Me { incarnation: 99, ..me(1, "A") };
-    ended.say(&Reception::Welcome(earlier.welcome(*READS.end())).to_bytes());
+    ended.say(&Reception::Welcome(earlier.welcome()).to_bytes());
 
     assert!(successor.is_closed());
     assert_eq!(broker.counts().cut, 0, "it was closed for its silence");
@@ -262,7 +262,7 @@ fn copy_does_not_displace_the_broker_that_answers() {
         stranger.say(&copy.hello(broker.id).to_bytes());
 
         let Reception::Refused(why) = stranger.reception() else { panic!("the copy is welcome") };
-        assert!(why.contains("another process of broker 1 runs"), "{why}");
+        assert!(why.to_string().contains("another process of broker 1 runs"), "{why}");
     }
 
     original.send(broker.id, numbered(2));
@@ -323,7 +323,7 @@ fn dead_link_is_detected_and_reopened() {
     for life in 1..=3 {
         let mut stranger = Stranger::over(listener.accept().unwrap().0);
         assert_eq!(Hello::read(&stranger.greeting()), Ok(me(2, "A").hello(BrokerId(1))));
-        stranger.say(&Reception::Welcome(me(1, "A").welcome(3)).to_bytes());
+        stranger.say(&Reception::Welcome(me(1, "A").welcome()).to_bytes());
         broker.wait_until("it is up", |broker| broker.counts().linked == life);
         // The connection is still open, but nothing more is sent on it.
         held.push(stranger);
@@ -383,7 +383,7 @@ fn unknown_broker_is_answered_while_it_is_connected() {
     assert!(matches!(reception, Reception::Welcome(_)), "{reception:?}");
     let mut link = Stranger::over(door.accept().unwrap().0);
     assert_eq!(Hello::read(&link.greeting()), Ok(me(2, "A").hello(BrokerId(9))));
-    link.say(&Reception::Welcome(at(9).welcome(3)).to_bytes());
+    link.say(&Reception::Welcome(at(9).welcome()).to_bytes());
     broker.send(BrokerId(9), numbered(5));
     let mut said = vec![0; bytes(&numbered(5)).len()];
     link.0.read_exact(&mut said).unwrap();
@@ -393,7 +393,7 @@ fn unknown_broker_is_answered_while_it_is_connected() {
     assert!(broker.link(BrokerId(9)).is_up);
     let (_, reception) = speak(8);
     let Reception::Refused(why) = reception else { panic!("one too many was taken in") };
-    assert!(why.contains("already accepts 1 other"), "{why}");
+    assert!(why.to_string().contains("already accepts 1 other"), "{why}");
     drop(voice);
     broker
         .wait_until("it is forgotten", |broker| !broker.peers().links().contains_key(&BrokerId(9)));
@@ -411,7 +411,7 @@ fn accepted_broker_keeps_its_link_once_it_is_registered() {
     assert!(matches!(voice.reception(), Reception::Welcome(_)));
     let mut link = Stranger::over(door.accept().unwrap().0);
     link.greeting();
-    link.say(&Reception::Welcome(newcomer.welcome(3)).to_bytes());
+    link.say(&Reception::Welcome(newcomer.welcome()).to_bytes());
     broker.wait_until("it is up", |broker| broker.link(BrokerId(9)).is_up);
     broker.know(&[(BrokerId(9), address)]);
     drop(voice);
@@ -430,7 +430,7 @@ fn vote_does_not_wait_behind_records_that_are_not_read() {
         let hello = Hello::read(&stranger.greeting()).unwrap();
         assert_eq!(hello.channel, channel);
 
-        stranger.say(&Reception::Welcome(me(1, "A").welcome(hello.protocol)).to_bytes());
+        stranger.say(&Reception::Welcome(me(1, "A").welcome()).to_bytes());
         stranger
     };
     let mut control = accept(Channel::Control);

@@ -1,6 +1,6 @@
-//! The handshake between two brokers, and the reasons to refuse it.
+//! The handshake between two brokers: its messages, their encoding, and their checks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use quipu_protocol::ids::BrokerId;
@@ -8,26 +8,25 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::peer::message::Channel;
+use crate::peer::refusal::Refusal;
 use crate::peer::stream_prefix::FRONT;
 
 /// The newest protocol version that this release writes. It uses an older one with brokers that do
 /// not read this version.
 pub const SPEAKS: u16 = 16;
 /// The protocol versions that this release reads and can write.
-pub const READS: RangeInclusive<u16> = 2..=16;
-/// The first version in which hello messages contain runs.
-const RUNS: u16 = 3;
-/// The first version with a stream for records, and the byte after the runs that marks its
-/// hello.
-const CHANNELS: u16 = 7;
+pub const READS: RangeInclusive<u16> = 15..=SPEAKS;
+/// The byte after the hello of a stream for records.
 const FOR_RECORDS: u8 = 1;
 /// The size of the longest hello or answer in bytes, without its length. A broker that is not
 /// accepted yet gets no more memory.
 pub const MAX_HANDSHAKE_BYTES: usize = 4096;
 /// The size of the longest address in bytes: a DNS name and a port.
 const LONGEST_ADDRESS: usize = 262;
-/// The number of characters of a refusal that are sent and shown.
-pub(super) const LONGEST_REFUSAL: usize = 800;
+/// The number of characters of a [`Reception::Text`] that are sent and shown.
+pub(super) const LONGEST_TEXT: usize = 800;
+/// The most brokers that a refusal lists.
+const MOST_LISTED: usize = 100;
 
 /// The identity of this broker in a handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,9 +63,7 @@ pub struct Hello {
     /// The address for answers to the sender, as `host:port`. A broker that does not know the
     /// sender yet has no other way to reach it.
     pub address: Option<String>,
-    /// The runs in the sender's log directory that the cluster may know. Appended to the hello
-    /// since version 3.
-    #[serde(skip)]
+    /// The runs in the sender's log directory that the cluster may know.
     pub runs: Vec<u64>,
     /// What the stream carries.
     #[serde(skip)]
@@ -84,8 +81,8 @@ pub struct Welcome {
     pub directory: [u8; 16],
     /// The id of its current run.
     pub incarnation: u64,
-    /// The runs in its log directory that the cluster may know. Appended to the answer since
-    /// version 3.
+    /// The runs in its log directory that the cluster may know. They follow the answer, unless
+    /// there are none.
     #[serde(skip)]
     pub runs: Vec<u64>,
 }
@@ -95,8 +92,15 @@ pub struct Welcome {
 pub enum Reception {
     /// The hello is accepted.
     Welcome(Welcome),
+    /// The hello is refused in the only form that releases up to 1.0.0 write and read.
+    Text(String),
     /// The hello is refused, for this reason. Nothing more is read from the stream.
-    Refused(String),
+    Refused(Refusal),
+    /// The answer to a probe for the id.
+    Id(BrokerId),
+    /// The answer to a probe for the voters: their addresses, and that of any broker which has the
+    /// id of the one that asks.
+    Voters(BTreeMap<BrokerId, String>),
 }
 
 /// The identity of the other broker, from its hello or answer.
@@ -118,122 +122,11 @@ pub struct PeerIdentity {
     pub address: Option<String>,
 }
 
-/// The reason why a handshake fails. The message is for operators on both sides, and names the
-/// setting to check. A refusal carries it to the other broker.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum HandshakeError {
-    /// This release does not read the version. The text is part of the protocol: [`newest_read`]
-    /// parses it, also as brokers send it that support only version 2.
-    #[error(
-        "the other broker speaks version {0} of the brokers' protocol, this one reads {oldest} to \
-         {newest}: upgrade the older one first",
-        oldest = READS.start(),
-        newest = READS.end()
-    )]
-    UnsupportedVersion(u16),
-    /// The release of the sender could not read the metadata of this cluster.
-    #[error(
-        "broker {from} speaks version {version} of the brokers' protocol, and this cluster has \
-         been upgraded to features that need version {oldest}: start broker {from} with the \
-         release that the others run"
-    )]
-    ReleaseTooOld {
-        /// The sender.
-        from: BrokerId,
-        /// Its protocol version.
-        version: u16,
-        /// The oldest version that the cluster accepts.
-        oldest: u16,
-    },
-    /// The brokers have different cluster ids.
-    #[error(
-        "broker {sender} belongs to cluster {sender_cluster:?}, broker {recipient} to cluster \
-         {recipient_cluster:?}: look at quipu.voters of both. A broker that is to join a cluster \
-         begins with an empty data directory"
-    )]
-    OtherCluster {
-        /// The broker that opened the stream.
-        sender: BrokerId,
-        /// Its cluster id.
-        sender_cluster: String,
-        /// The broker that accepted the stream.
-        recipient: BrokerId,
-        /// Its cluster id.
-        recipient_cluster: String,
-    },
-    /// The sender wants to reach another broker. The text is part of the protocol: `id_probe` reads
-    /// the id from it.
-    #[error(
-        "broker {from} looks for broker {wanted} at this address, but here is broker {id}: \
-         compare the addresses in quipu.voters with each broker's node.id and quipu.peer.listen"
-    )]
-    WrongRecipient {
-        /// The sender.
-        from: BrokerId,
-        /// The broker that it wants to reach.
-        wanted: BrokerId,
-        /// This broker.
-        id: BrokerId,
-    },
-    /// Another broker has answered than the one that was called.
-    #[error(
-        "broker {from} answers where broker {wanted} should: compare the addresses in \
-         quipu.voters with each broker's node.id"
-    )]
-    WrongResponder {
-        /// The broker that answered.
-        from: BrokerId,
-        /// The broker that was called.
-        wanted: BrokerId,
-    },
-    /// The sender is this process.
-    #[error(
-        "broker {0} has connected to itself: quipu.voters names its own address for another broker"
-    )]
-    SelfConnection(BrokerId),
-    /// The sender is another process with the id of this broker.
-    #[error("two brokers have node.id={0}: give one of them another")]
-    DuplicateId(BrokerId),
-    /// The sender is unknown, and names no valid address.
-    #[error(
-        "broker {id} knows no broker {from}, only [{}], and is not told where to answer it: look \
-         at quipu.voters of broker {id}, and at node.id, quipu.peer.advertised and \
-         quipu.peer.listen of the other",
-        listed(.known)
-    )]
-    UnknownBroker {
-        /// The sender.
-        from: BrokerId,
-        /// This broker.
-        id: BrokerId,
-        /// The brokers whose addresses are known here.
-        known: Vec<BrokerId>,
-    },
-    /// The bytes are not a message of the handshake.
-    #[error("the greeting cannot be read: {0}")]
-    Malformed(postcard::Error),
-    /// The fields do not fit this version, which the message claims.
-    #[error("it is not a greeting of version {0}")]
-    NotOfVersion(u16),
-    /// So many bytes follow the message.
-    #[error("the greeting is followed by {0} bytes")]
-    TrailingBytes(usize),
-}
-
-fn listed(brokers: &[BrokerId]) -> String {
-    brokers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
-}
-
 impl Me {
     /// Returns the hello for another broker, in the newest version.
     pub fn hello(&self, to: BrokerId) -> Hello {
-        self.hello_in(SPEAKS, to)
-    }
-
-    /// Returns the hello for another broker, in this version.
-    pub fn hello_in(&self, protocol: u16, to: BrokerId) -> Hello {
         Hello {
-            protocol,
+            protocol: SPEAKS,
             cluster: self.cluster.clone(),
             from: self.id,
             directory: self.directory,
@@ -241,22 +134,18 @@ impl Me {
             to,
             address: self.address.clone(),
             channel: Channel::Control,
-            runs: self.runs_in(protocol),
+            runs: self.runs.clone(),
         }
     }
 
-    fn runs_in(&self, protocol: u16) -> Vec<u64> {
-        if protocol >= RUNS { self.runs.clone() } else { Vec::new() }
-    }
-
-    /// Returns the answer to a hello of this version that [`validate_hello`] accepts.
-    pub fn welcome(&self, protocol: u16) -> Welcome {
+    /// Returns the answer to a hello that [`validate_hello`] accepts.
+    pub fn welcome(&self) -> Welcome {
         Welcome {
             cluster: self.cluster.clone(),
             from: self.id,
             directory: self.directory,
             incarnation: self.incarnation,
-            runs: self.runs_in(protocol),
+            runs: self.runs.clone(),
         }
     }
 }
@@ -271,34 +160,31 @@ pub fn validate_hello(
     hello: &Hello,
     me: &Me,
     expected: &BTreeSet<BrokerId>,
-) -> Result<(), HandshakeError> {
+) -> Result<(), Refusal> {
     let from = hello.from;
     let id = me.id;
-    if !READS.contains(&hello.protocol) {
-        return Err(HandshakeError::UnsupportedVersion(hello.protocol));
-    }
 
     one_cluster(
         Membership { broker: from, cluster: &hello.cluster },
         Membership { broker: id, cluster: &me.cluster },
     )?;
     if hello.to != id {
-        return Err(HandshakeError::WrongRecipient { from, wanted: hello.to, id });
+        return Err(Refusal::WrongRecipient { from, wanted: hello.to, id });
     }
     if from == id && hello.incarnation == me.incarnation {
-        return Err(HandshakeError::SelfConnection(id));
+        return Err(Refusal::SelfConnection(id));
     }
 
     if from == id {
-        return Err(HandshakeError::DuplicateId(id));
+        return Err(Refusal::DuplicateId(id));
     }
 
     match &hello.address {
         _ if expected.contains(&from) => Ok(()),
         Some(address) if is_address(address) => Ok(()),
         _ => {
-            let known = expected.iter().copied().collect();
-            Err(HandshakeError::UnknownBroker { from, id, known })
+            let known = expected.iter().copied().take(MOST_LISTED).collect();
+            Err(Refusal::UnknownBroker { from, id, known })
         }
     }
 }
@@ -313,39 +199,29 @@ fn is_address(text: &str) -> bool {
         })
 }
 
-/// Returns the newest version that another broker reads, from its refusal of a newer one. Returns
-/// `None` if the refusal has another reason, or if this release supports none of the other broker's
-/// versions.
-pub fn newest_read(refusal: &str) -> Option<u16> {
-    let (_, numbers) = refusal.split_once("of the brokers' protocol, this one reads ")?;
-    let (_, newest) = numbers.split_once(" to ")?;
-    let digits = newest.split(|c: char| !c.is_ascii_digit()).next()?;
-    digits.parse().ok().filter(|version| READS.contains(version))
-}
-
 /// Refuses a broker whose release is too old for the cluster, because it could not read the
 /// metadata.
 ///
 /// # Errors
 /// The broker's version is older than `oldest`.
-pub fn recent_enough(hello: &Hello, oldest: u16) -> Result<(), HandshakeError> {
-    if hello.protocol >= oldest {
+pub fn recent_enough(broker: BrokerId, version: u16, oldest: u16) -> Result<(), Refusal> {
+    if version >= oldest {
         return Ok(());
     }
-    Err(HandshakeError::ReleaseTooOld { from: hello.from, version: hello.protocol, oldest })
+    Err(Refusal::ReleaseTooOld { broker, oldest })
 }
 
 /// Checks that the broker which answered is the one that was called.
 ///
 /// # Errors
 /// The reason why it is not, with the setting to check.
-pub fn validate_welcome(welcome: &Welcome, me: &Me, to: BrokerId) -> Result<(), HandshakeError> {
+pub fn validate_welcome(welcome: &Welcome, me: &Me, to: BrokerId) -> Result<(), Refusal> {
     one_cluster(
         Membership { broker: me.id, cluster: &me.cluster },
         Membership { broker: welcome.from, cluster: &welcome.cluster },
     )?;
     if welcome.from != to {
-        return Err(HandshakeError::WrongResponder { from: welcome.from, wanted: to });
+        return Err(Refusal::WrongResponder { from: welcome.from, wanted: to });
     }
 
     Ok(())
@@ -357,9 +233,9 @@ struct Membership<'a> {
     cluster: &'a Option<String>,
 }
 
-fn one_cluster(a: Membership<'_>, b: Membership<'_>) -> Result<(), HandshakeError> {
+fn one_cluster(a: Membership<'_>, b: Membership<'_>) -> Result<(), Refusal> {
     match (a.cluster, b.cluster) {
-        (Some(one), Some(other)) if one != other => Err(HandshakeError::OtherCluster {
+        (Some(one), Some(other)) if one != other => Err(Refusal::OtherCluster {
             sender: a.broker,
             sender_cluster: one.clone(),
             recipient: b.broker,
@@ -387,11 +263,9 @@ impl Hello {
 
     /// Encodes the hello, with the front before it.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let runs = (self.protocol >= RUNS).then_some(&self.runs);
-
         match self.channel {
-            Channel::Records if self.protocol >= CHANNELS => encode(self, runs, &[FOR_RECORDS]),
-            Channel::Records | Channel::Control => encode(self, runs, &[]),
+            Channel::Control => encode(self),
+            Channel::Records => encode(&(self, FOR_RECORDS)),
         }
     }
 
@@ -399,81 +273,81 @@ impl Hello {
     ///
     /// # Errors
     /// The bytes are not a hello, or it has an unsupported version.
-    pub fn read(bytes: &[u8]) -> Result<Hello, HandshakeError> {
-        match postcard::take_from_bytes::<u16>(bytes) {
-            Ok((version, _)) if !READS.contains(&version) => {
-                Err(HandshakeError::UnsupportedVersion(version))
-            }
-            _ => match parts::<Hello>(bytes)? {
-                (hello, Some(runs), [FOR_RECORDS]) if hello.protocol >= CHANNELS => {
-                    Ok(Hello { runs, channel: Channel::Records, ..hello })
-                }
-                (_, _, rest @ [_, ..]) => Err(HandshakeError::TrailingBytes(rest.len())),
-                (hello, Some(runs), []) if hello.protocol >= RUNS => Ok(Hello { runs, ..hello }),
-                (hello, None, []) if hello.protocol < RUNS => Ok(hello),
-                (hello, _, []) => Err(HandshakeError::NotOfVersion(hello.protocol)),
-            },
+    pub fn read(bytes: &[u8]) -> Result<Hello, Refusal> {
+        let version = version_of(bytes)?;
+        let oldest = *READS.start();
+        if version < oldest {
+            return Err(Refusal::SkippedRelease);
+        }
+        if version > SPEAKS {
+            return Err(Refusal::UnsupportedVersion { version, oldest, newest: SPEAKS });
+        }
+
+        match take(bytes)? {
+            (hello, []) => Ok(hello),
+            (hello, [FOR_RECORDS]) => Ok(Hello { channel: Channel::Records, ..hello }),
+            _ => Err(Refusal::Malformed),
         }
     }
 }
 
+/// Returns the version of an encoded hello. The hello of every release begins with it.
+pub(super) fn version_of(hello: &[u8]) -> Result<u16, Refusal> {
+    take(hello).map(|(version, _)| version)
+}
+
 impl Reception {
-    /// Returns a refusal, truncated to the longest one that may be sent.
-    pub fn refused(why: &str) -> Reception {
-        Reception::Refused(why.chars().take(LONGEST_REFUSAL).collect())
+    /// Returns the answer that refuses a hello. A broker that has skipped a release gets text,
+    /// which it can show in its log.
+    pub fn refused(why: Refusal) -> Reception {
+        if why == Refusal::SkippedRelease {
+            return Reception::text(&why.to_string());
+        }
+        Reception::Refused(why)
+    }
+
+    /// Returns a text that is short enough to be sent, and has no control characters.
+    pub(super) fn text(text: &str) -> Reception {
+        let plain = |c: char| if c.is_control() { ' ' } else { c };
+        Reception::Text(text.chars().take(LONGEST_TEXT).map(plain).collect())
     }
 
     /// Encodes the answer, with the front before it.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let runs = match self {
-            Reception::Welcome(welcome) => Some(&welcome.runs).filter(|runs| !runs.is_empty()),
-            Reception::Refused(_) => None,
-        };
-        encode(self, runs, &[])
+        match self {
+            Reception::Welcome(Welcome { runs, .. }) if !runs.is_empty() => encode(&(self, runs)),
+            _ => encode(self),
+        }
     }
 
-    /// Decodes the answer to a hello, without the front and the length. Control characters in a
-    /// refusal are replaced, so that it can be shown.
+    /// Decodes the answer to a hello, without the front and the length. Bytes after the answer are
+    /// ignored, so that a later release can add fields.
     ///
     /// # Errors
     /// The bytes are not an answer to a hello.
-    pub fn read(bytes: &[u8]) -> Result<Reception, HandshakeError> {
-        Ok(match parts(bytes)? {
-            (_, _, rest @ [_, ..]) => return Err(HandshakeError::TrailingBytes(rest.len())),
-            (Reception::Refused(why), _, []) => {
-                let plain = |c: char| if c.is_control() { ' ' } else { c };
-                Reception::Refused(why.chars().take(LONGEST_REFUSAL).map(plain).collect())
+    pub fn read(bytes: &[u8]) -> Result<Reception, Refusal> {
+        let is_unprintable = |c: char| c.is_control() || c.is_whitespace();
+
+        match take(bytes)? {
+            (Reception::Welcome(welcome), rest @ [_, ..]) => {
+                Ok(Reception::Welcome(Welcome { runs: take(rest)?.0, ..welcome }))
             }
-            (Reception::Welcome(welcome), runs, []) => {
-                Reception::Welcome(Welcome { runs: runs.unwrap_or_default(), ..welcome })
+            (Reception::Text(text), _) => Ok(Reception::text(&text)),
+            (Reception::Id(id), _) if id.0 < 0 => Err(Refusal::Malformed),
+            (Reception::Voters(at), _) if at.values().any(|at| at.contains(is_unprintable)) => {
+                Err(Refusal::Malformed)
             }
-        })
+            (reception, _) => Ok(reception),
+        }
     }
 }
 
-fn encode(value: &impl Serialize, runs: Option<&Vec<u64>>, rest: &[u8]) -> Vec<u8> {
-    let mut out = FRONT.to_vec();
-    out.extend([0; 4]);
-    let mut out = postcard::to_extend(value, out).expect("plain values always encode");
-    if let Some(runs) = runs {
-        out = postcard::to_extend(runs, out).expect("plain values always encode");
-    }
-    out.extend(rest);
-
-    let length = (out.len() - FRONT.len() - 4) as u32;
-    out[FRONT.len()..FRONT.len() + 4].copy_from_slice(&length.to_be_bytes());
-    out
+fn encode(value: &impl Serialize) -> Vec<u8> {
+    let body = postcard::to_stdvec(value).expect("plain values always encode");
+    [&FRONT[..], &(body.len() as u32).to_be_bytes(), &body].concat()
 }
 
-/// A hello, the runs after it if there are any, and the bytes after those.
-type Parts<'a, T> = (T, Option<Vec<u64>>, &'a [u8]);
-
-fn parts<T: DeserializeOwned>(bytes: &[u8]) -> Result<Parts<'_, T>, HandshakeError> {
-    let (value, rest) = postcard::take_from_bytes(bytes).map_err(HandshakeError::Malformed)?;
-    if rest.is_empty() {
-        return Ok((value, None, rest));
-    }
-
-    let (runs, rest) = postcard::take_from_bytes(rest).map_err(HandshakeError::Malformed)?;
-    Ok((value, Some(runs), rest))
+/// Decodes a value, and returns the bytes after it.
+fn take<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Refusal> {
+    postcard::take_from_bytes(bytes).map_err(|_| Refusal::Malformed)
 }

@@ -19,32 +19,32 @@
 //!
 //! # Changes between releases
 //!
-//! - The first bytes ([`stream_prefix`]) and the format of the hello and its answer
-//!   ([`handshake`]) never change: brokers of any two releases must be able to explain why they
-//!   cannot talk. Everything else belongs in messages.
+//! - The first bytes ([`stream_prefix`]), the version at the start of the hello, and the existing
+//!   answers ([`handshake`], [`refusal`]) never change: brokers of any two releases must be able to
+//!   explain why they cannot talk. Everything else belongs in messages.
 //! - The format of the frames and of every [`message::PeerMessage`] is identified by the protocol
 //!   version in [`handshake::Hello`]. Every change needs a new version, even a new variant, because
 //!   postcard identifies variants by their position and fields by their order. New variants go to
 //!   the end. `tests/golden.rs` pins the bytes of every variant.
-//! - A release reads and writes a range of versions ([`handshake::READS`]). A broker that opens a
-//!   stream sends its hello in its newest version. If the other side refuses that, its refusal
-//!   names the versions that it reads, and the first broker sends another hello in the newest
-//!   version that both read. A cluster can therefore be upgraded one broker at a time.
-//! - A new version only adds variants, or fields after a message
-//!   ([`message::PeerMessage::protocol`] returns the first version that has a message). The machine
-//!   sends them only to brokers that read them, and a link drops messages that its other side
-//!   cannot read.
+//! - A release reads and writes its own version and that of the release before it
+//!   ([`handshake::READS`]), so a cluster can be upgraded one broker at a time. A broker that opens
+//!   a stream sends its hello in its newest version. If the other side refuses that, the refusal
+//!   names the versions that it reads, and the first broker tries again in the newest version that
+//!   both read. Release 1.0.0 has no typed refusals: see [`release_1_0`].
+//! - A new version only adds variants, or fields after a message. The machine sends them only to
+//!   brokers that read them.
 
 pub mod backoff;
 pub mod commit_details;
 pub mod frame;
 pub mod frames;
 pub mod handshake;
-pub mod id_probe;
-pub mod join_probe;
 pub mod kafka_clients;
 pub mod known_peers;
 pub mod message;
+pub mod probe;
+pub mod refusal;
+pub mod release_1_0;
 pub mod seen_requests;
 pub mod stream_prefix;
 

@@ -8,13 +8,14 @@ use quipu_protocol::ids::BrokerId;
 
 use crate::peer::backoff::Backoff;
 use crate::peer::handshake::{
-    Hello, MAX_HANDSHAKE_BYTES, Me, Reception, SPEAKS, newest_read, recent_enough, validate_hello,
-    validate_welcome,
+    Hello, MAX_HANDSHAKE_BYTES, Me, Reception, recent_enough, validate_hello, validate_welcome,
 };
 use crate::peer::message::Channel;
+use crate::peer::probe;
+use crate::peer::refusal::Refusal;
 use crate::peer::stream_prefix::FRONT;
 
-fn me(id: i32, cluster: Option<&str>) -> Me {
+pub(super) fn me(id: i32, cluster: Option<&str>) -> Me {
     let incarnation = 70 + id as u64;
     let id = BrokerId(id);
     Me {
@@ -52,8 +53,6 @@ fn broker_of_same_or_no_cluster_is_accepted() {
 #[test]
 fn refusals_name_cause_and_setting() {
     let good = me(1, Some("A")).hello(BrokerId(2));
-    refused(&Hello { protocol: 99, ..good.clone() }, &["version 99", "upgrade"]);
-    refused(&Hello { protocol: 0, ..good.clone() }, &["version 0"]);
     refused(
         &Hello { cluster: Some("B".into()), ..good.clone() },
         &["\"A\"", "\"B\"", "empty data directory"],
@@ -86,53 +85,49 @@ fn unknown_broker_is_accepted_with_an_address() {
 }
 
 #[test]
-fn a_greeting_of_another_version_is_told_apart_from_one_that_is_broken() {
-    // A hello of the first version. Only its version number is read.
-    let why = Hello::read(&[1, 0, 2, 7, 7]).unwrap_err().to_string();
-    assert!(why.contains("version 1") && why.contains("upgrade"), "{why}");
+fn later_release_learns_the_versions_that_are_read() {
+    // Only the version is read of this hello.
+    let why = Hello::read(&[99, 0, 2, 7, 7]).unwrap_err();
+    let answer = Reception::read(body(&Reception::refused(why).to_bytes()));
+
+    let versions = Refusal::UnsupportedVersion { version: 99, oldest: 15, newest: 16 };
+    assert_eq!(answer, Ok(Reception::Refused(versions)));
 }
 
 #[test]
-fn a_refused_version_names_the_newest_that_is_read() {
-    let of_release_0_1_0 = "the other broker speaks version 3 of the brokers' protocol, this one \
-                            reads 2 to 2: upgrade the older one first";
-    assert_eq!(newest_read(of_release_0_1_0), Some(2));
-    let why = Hello::read(&[SPEAKS as u8 + 1, 0]).unwrap_err().to_string();
-    assert_eq!(newest_read(&why), Some(SPEAKS), "{why}");
-    assert_eq!(newest_read("broker 1 belongs to cluster A"), None);
-    let far_ahead = of_release_0_1_0.replace("2 to 2", "97 to 99");
-    assert_eq!(newest_read(&far_ahead), None, "there is no version in common");
+fn earlier_release_is_told_in_text_what_to_install() {
+    for version in [2, 3, 14] {
+        let answer = Reception::refused(Hello::read(&[version, 0, 2, 7, 7]).unwrap_err());
+
+        let Reception::Text(why) = answer else { panic!("it cannot read {answer:?}") };
+        assert!(why.contains("install 1.0.0 on every broker") && why.contains("level 14"), "{why}");
+    }
 }
 
 #[test]
 fn a_broker_that_cannot_read_the_metadata_is_refused() {
-    let hello = me(1, Some("A")).hello_in(2, BrokerId(2));
-    assert_eq!(recent_enough(&hello, 2), Ok(()));
-    let why = recent_enough(&hello, 3).unwrap_err().to_string();
-    assert!(
-        why.contains("broker 1 speaks version 2")
-            && why.contains("the release that the others run"),
-        "{why}"
-    );
+    assert_eq!(recent_enough(BrokerId(1), 15, 15), Ok(()));
+    let why = recent_enough(BrokerId(1), 15, 16).unwrap_err().to_string();
+    assert!(why.contains("start broker 1 with the release that the others run"), "{why}");
 }
 
 #[test]
 fn caller_checks_the_answering_broker() {
     let dialer = me(1, Some("A"));
-    assert_eq!(validate_welcome(&me(2, Some("A")).welcome(3), &dialer, BrokerId(2)), Ok(()));
-    assert_eq!(validate_welcome(&me(2, None).welcome(3), &dialer, BrokerId(2)), Ok(()));
-    let other = validate_welcome(&me(2, Some("B")).welcome(3), &dialer, BrokerId(2))
+    assert_eq!(validate_welcome(&me(2, Some("A")).welcome(), &dialer, BrokerId(2)), Ok(()));
+    assert_eq!(validate_welcome(&me(2, None).welcome(), &dialer, BrokerId(2)), Ok(()));
+    let other = validate_welcome(&me(2, Some("B")).welcome(), &dialer, BrokerId(2))
         .unwrap_err()
         .to_string();
     assert!(other.contains("\"B\""), "{other}");
-    let wrong = validate_welcome(&me(3, Some("A")).welcome(3), &dialer, BrokerId(2))
+    let wrong = validate_welcome(&me(3, Some("A")).welcome(), &dialer, BrokerId(2))
         .unwrap_err()
         .to_string();
     assert!(wrong.contains("broker 3 answers where broker 2 should"), "{wrong}");
 }
 
 /// Returns the bytes after the front and the length, which must be right.
-fn body(bytes: &[u8]) -> &[u8] {
+pub(super) fn body(bytes: &[u8]) -> &[u8] {
     let body = bytes.strip_prefix(&FRONT).expect("the front");
     let (length, body) = body.split_first_chunk::<4>().expect("a length");
     assert_eq!(u32::from_be_bytes(*length) as usize, body.len());
@@ -146,17 +141,46 @@ fn greetings_survive_encoding() {
     assert_eq!(Hello::read(body(&bytes)), Ok(hello));
     assert!(Hello::read(&[body(&bytes), &[0]].concat()).is_err());
     assert!((0..body(&bytes).len()).all(|end| Hello::read(&body(&bytes)[..end]).is_err()));
-    for reception in [Reception::Welcome(me(2, None).welcome(3)), Reception::refused("no")] {
+    for reception in [Reception::Welcome(me(2, None).welcome()), Reception::text("no")] {
         assert_eq!(Reception::read(body(&reception.to_bytes())), Ok(reception));
     }
 }
 
 #[test]
-fn a_refusal_is_short_enough_to_be_read_and_cannot_write_over_a_terminal() {
-    let long = Reception::refused(&"\u{10ffff}".repeat(5000)).to_bytes();
-    assert!(body(&long).len() <= MAX_HANDSHAKE_BYTES, "{}", body(&long).len());
-    let nasty = Reception::Refused("a\x1b[2Jb\n".into());
-    assert_eq!(Reception::read(body(&nasty.to_bytes())), Ok(Reception::Refused("a [2Jb ".into())));
+fn answers_are_short_enough_to_be_read() {
+    let many = || (1..5000).map(|id| BrokerId(i32::MAX - id));
+    let stranger = me(1, None).hello(BrokerId(2));
+    let unknown = validate_hello(&stranger, &me(2, None), &many().collect()).unwrap_err();
+
+    for answer in [
+        Reception::text(&"\u{10ffff}".repeat(5000)),
+        Reception::refused(unknown),
+        probe::voters(many().map(|id| (id, format!("{}:9093", "h".repeat(250)))).collect()),
+        probe::voters(many().map(|id| (id, "h:1".to_owned())).collect()),
+    ] {
+        let length = body(&answer.to_bytes()).len();
+        assert!((500..=MAX_HANDSHAKE_BYTES).contains(&length), "{length}");
+    }
+}
+
+#[test]
+fn answers_cannot_write_over_a_terminal() {
+    let read = |answer: Reception| Reception::read(body(&answer.to_bytes()));
+    let nasty = || "a\x1b[2Jb\n".to_owned();
+
+    assert_eq!(read(Reception::Text(nasty())), Ok(Reception::Text("a [2Jb ".into())));
+    assert_eq!(read(Reception::Voters([(BrokerId(1), nasty())].into())), Err(Refusal::Malformed));
+
+    let id = BrokerId(1);
+    let clusters = Refusal::OtherCluster {
+        sender: id,
+        sender_cluster: nasty(),
+        recipient: id,
+        recipient_cluster: nasty(),
+    };
+    for why in [clusters, Refusal::RunsElsewhere { from: id, address: nasty() }] {
+        assert!(!why.to_string().contains(char::is_control), "{why:?}");
+    }
 }
 
 #[test]
@@ -176,12 +200,7 @@ fn waits_grow_to_a_bound_and_differ_between_brokers() {
 }
 
 #[test]
-fn greeting_names_the_stream_for_records_from_version_7_on() {
-    let read = |bytes: Vec<u8>| Hello::read(&bytes[FRONT.len() + 4..]);
+fn greeting_names_the_stream_for_records() {
     let records = Hello { channel: Channel::Records, ..me(1, Some("A")).hello(BrokerId(2)) };
-    assert_eq!(read(records.to_bytes()), Ok(records));
-
-    let mut older = me(1, Some("A")).hello_in(6, BrokerId(2)).to_bytes();
-    older.push(1);
-    assert!(read(older).is_err_and(|why| why.to_string().contains("followed by 1 bytes")));
+    assert_eq!(Hello::read(body(&records.to_bytes())), Ok(records));
 }

@@ -3,7 +3,9 @@
 mod frames;
 mod golden;
 mod handshake;
+mod handshake_bytes;
 mod property_tests;
+mod release_1_0;
 
 use bytes::Bytes;
 use quipu_log::replica::divergence::OffsetAndEpoch;
