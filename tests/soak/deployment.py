@@ -50,10 +50,10 @@ SETTINGS = [
     # At these low rates, caches of the default sizes would grow for the whole run, like a leak.
     "quipu.hot.tail.bytes=1048576",
     "quipu.remote.read.memory.bytes=4194304",
+    # The scrubber is at work throughout a run.
+    "quipu.scrub.interval.ms=30000",
+    "quipu.scrub.bytes.per.second=33554432",
 ]
-
-# Release 0.3.0 does not start with these.
-NEW_SETTINGS = ["quipu.scrub.interval.ms=30000", "quipu.scrub.bytes.per.second=33554432"]
 
 
 class Deployment:
@@ -95,9 +95,6 @@ class Deployment:
     def start_node(self, node: Node) -> None:
         settings = [*SETTINGS, *self.bucket.settings()]
         settings += [f"ssl.keystore.location={self.work}/broker.pem", f"ssl.truststore.location={self.work}/ca.crt"]
-
-        if self.binary == self.new_binary:
-            settings += NEW_SETTINGS
 
         if node.id <= VOTERS:
             settings += [f"quipu.voters={self.voters}"]

@@ -46,6 +46,11 @@ impl Cluster {
     /// test.
     pub fn replace(&mut self, id: i32, binary: Option<&Path>) {
         self.brokers.stop(id);
+        self.start_with(id, binary);
+    }
+
+    /// Starts this binary as a broker that is not running. `None` is the binary under test.
+    pub fn start_with(&mut self, id: i32, binary: Option<&Path>) {
         self.brokers.binary = binary.map(Path::to_path_buf);
         self.start_voter(id);
     }

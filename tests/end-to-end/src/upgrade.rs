@@ -1,7 +1,6 @@
-//! Rolling upgrade test: replaces the brokers of a cluster under load by another build, one after
-//! the other.
+//! Rolling upgrade test: replaces the last release by the build under test, one broker after the
+//! other and under load. One broker goes back on the way.
 
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,7 +10,6 @@ use rdkafka::Offset;
 use crate::cluster::BROKERS;
 use crate::kafka::{Admin, Record, read, send_all, unique, until};
 use crate::loaded_cluster::LoadedCluster;
-use crate::process::quipu;
 use crate::view::View;
 
 /// The number of records in each topic that is created while versions are mixed.
@@ -20,51 +18,83 @@ const RECORDS: usize = 100;
 /// How long the cluster may take to raise its feature level after the last broker is replaced.
 const RAISING: Duration = Duration::from_secs(60);
 
+/// The words with which a cluster refuses the last release once its feature level has risen.
+const REFUSAL: &str = "with the release that the others run";
+
 /// Starts a cluster of the `old` binary and replaces it by the binary under test. Panics if a
-/// record is lost, duplicated or reordered, if the group does not resume where it committed, or if
-/// the feature level does not become the newest.
+/// record is lost, duplicated or reordered, if the group does not resume where it committed, if the
+/// feature level rises too early or not at all, or if the old binary is not refused afterwards.
 pub fn run(old: &Path, seed: u64) {
-    let new = Path::new(quipu().get_program()).to_path_buf();
-    let is_same =
-        fs::read(old).expect("the old server") == fs::read(new).expect("the server under test");
-    assert!(
-        !is_same,
-        "{} is the server under test: start from a build of another commit",
-        old.display()
-    );
+    let loaded = LoadedCluster::start_from(Some(old), "upgrade", seed);
+    let mut upgrade = Upgrade { loaded, created: Vec::new(), longest: Duration::ZERO };
 
-    let mut loaded = LoadedCluster::start_from(Some(old), "upgrade", seed);
-    loaded.calm();
-    let old_level = View::feature_level(loaded.cluster.address(BROKERS[0]));
+    // The active controller is replaced second, so that each release leads the other.
+    let first = upgrade.choose(&BROKERS, |id, controller| id != controller);
+    upgrade.replace(first, None);
+    let left: Vec<i32> = BROKERS.into_iter().filter(|id| *id != first).collect();
+    let second = upgrade.choose(&left, |id, controller| id == controller);
+    upgrade.replace(second, None);
 
-    let mut longest = Duration::ZERO;
-    let mut created = Vec::new();
-    let mut left = BROKERS.to_vec();
-    while !left.is_empty() {
-        let view = loaded.calm();
-        let id = next(&mut left, view.controller);
-        loaded.load.ack_tracker.mark();
-        loaded.cluster.replace(id, None);
-        let outages = loaded.over("after an upgrade");
-        let silent = outages.iter().map(|outage| outage.longest).max().unwrap_or_default();
-        let was = if view.controller == id { ", the active controller," } else { "" };
-        println!(
-            "upgrade: broker {id}{was} is replaced; silent for {:.2} s at most",
-            silent.as_secs_f64()
-        );
-        longest = longest.max(silent);
-        created.push(create(&loaded.test_topic.bootstrap));
-    }
+    // An active controller has written the most that the old release must read.
+    let returning = upgrade.choose(&[first, second], |id, controller| id == controller);
+    upgrade.replace(returning, Some(old));
+    upgrade.replace(returning, None);
 
+    let last = left.into_iter().find(|id| *id != second).expect("a third broker");
+    upgrade.replace(last, None);
+
+    let Upgrade { mut loaded, created, longest } = upgrade;
     await_newest_level(&mut loaded);
     crash_each_broker(&mut loaded);
-    if old_level == Some(FeatureLevel::NEWEST) {
-        roll_back_and_forward(&mut loaded, old);
-    }
+    expect_refusal(&mut loaded, old);
 
     created.iter().for_each(|topic| check(&loaded.test_topic.bootstrap, topic));
     loaded.finish("upgrade");
     println!("upgrade: the longest silence was {:.2} s", longest.as_secs_f64());
+}
+
+/// A cluster in which at least one broker still runs the old release.
+struct Upgrade {
+    loaded: LoadedCluster,
+    /// The topics that were created after each replacement.
+    created: Vec<String>,
+    /// The longest time for which a partition has acknowledged nothing.
+    longest: Duration,
+}
+
+impl Upgrade {
+    /// Returns the first of these brokers that `is_preferred`, given the active controller, or else
+    /// the first of them.
+    fn choose(&mut self, among: &[i32], is_preferred: impl Fn(i32, i32) -> bool) -> i32 {
+        let controller = self.loaded.cluster.whole().controller;
+        among.iter().copied().find(|id| is_preferred(*id, controller)).unwrap_or(among[0])
+    }
+
+    /// Restarts a broker with this binary, and creates a topic. `None` is the binary under test.
+    fn replace(&mut self, id: i32, binary: Option<&Path>) {
+        let loaded = &mut self.loaded;
+        let controller = loaded.calm().controller;
+        for broker in BROKERS {
+            assert_eq!(
+                View::feature_level(loaded.cluster.address(broker)),
+                Some(FeatureLevel::OLDEST),
+                "the level of broker {broker}, while a broker should run the last release"
+            );
+        }
+
+        loaded.load.ack_tracker.mark();
+        loaded.cluster.replace(id, binary);
+        let outages = loaded.over("after a change of release");
+        let silent = outages.iter().map(|outage| outage.longest).max().unwrap_or_default();
+
+        let was = if controller == id { ", the active controller," } else { "" };
+        let change = if binary.is_some() { "went back" } else { "is upgraded" };
+        let seconds = silent.as_secs_f64();
+        println!("upgrade: broker {id}{was} {change}; silent for {seconds:.2} s at most");
+
+        self.longest = self.longest.max(silent);
+        self.created.push(create(&loaded.test_topic.bootstrap));
+    }
 }
 
 /// Waits until every broker reports the newest feature level.
@@ -92,25 +122,24 @@ fn crash_each_broker(loaded: &mut LoadedCluster) {
     }
 }
 
-/// Lets the old binary read the files of the new one, as it must while the feature level is the
-/// same.
-fn roll_back_and_forward(loaded: &mut LoadedCluster, old: &Path) {
-    for binary in [Some(old), None] {
-        loaded.calm();
-        loaded.load.ack_tracker.mark();
+/// Starts the old binary in place of a broker, and waits until its log has the refusal. Its data
+/// directory is empty, so that only the other brokers can refuse it.
+fn expect_refusal(loaded: &mut LoadedCluster, old: &Path) {
+    let id = BROKERS[0];
+    loaded.calm();
+    loaded.load.ack_tracker.mark();
 
-        loaded.cluster.replace(BROKERS[0], binary);
-        loaded.over("after a change of version at the same feature level");
-    }
-    println!("upgrade: broker {} went back to the old version and forward again", BROKERS[0]);
-}
+    let cluster = &mut loaded.cluster;
+    cluster.broker(id).kill();
+    cluster.empty(id);
+    cluster.start_with(id, Some(old));
+    cluster.broker(id).wait_until("a refusal", |broker| broker.log().contains(REFUSAL));
 
-/// Chooses the broker to replace next. The active controller is the second one, so that each
-/// version leads the other once.
-fn next(left: &mut Vec<i32>, controller: i32) -> i32 {
-    let is_first = left.len() == BROKERS.len();
-    let place = left.iter().position(|id| (*id == controller) != is_first);
-    left.remove(place.unwrap_or(0))
+    cluster.broker(id).kill();
+    cluster.empty(id);
+    cluster.start_with(id, None);
+    loaded.over("after the old release was refused");
+    println!("upgrade: the old release is refused at the new feature level");
 }
 
 /// Creates a topic and writes to it, whichever versions the brokers have at the moment.

@@ -1,5 +1,5 @@
-//! Rolling upgrade of a cluster under load. `UPGRADE_FROM` is the server binary of the other
-//! version, and `UPGRADE_SEED` repeats the random choices of a run.
+//! Rolling upgrade of a cluster under load. `UPGRADE_FROM` is the server binary of the last
+//! release, and `UPGRADE_SEED` repeats the random choices of a run.
 
 use std::path::PathBuf;
 
