@@ -17,7 +17,7 @@ const JAAS: [&str; 10] = [
     "Module required \\\n a=1 \\\r\n b=2;",
     "Module /* a=1 */ required // b=2\n c=\"/*ä*/\";",
     "KafkaServer { Module required a=\"${b}\"; };",
-    "\u{feff}a.KafkaServer { A required; B requisite c=d; };\nKafkaClient {};",
+    "a.KafkaServer { A required; B requisite c=d; };\nKafkaClient {};",
     "A {}; A {};",
     "A { Module required a=\"b\"\n};",
 ];

@@ -67,28 +67,10 @@ fn begins_with_delimiter(bytes: &[u8]) -> bool {
     bytes.first().is_some_and(|byte| DELIMITERS.contains(&char::from(*byte)))
 }
 
-/// Splits a row of a table at the first kind of delimiter that it has outside of quotes. Returns
-/// its cells without quotes and surrounding spaces.
-pub(crate) fn row(line: &str) -> Vec<String> {
-    let mut cells = vec![String::new()];
-    let mut delimiter = None;
-    let mut is_quoted = false;
-
-    for character in line.chars() {
-        let may_delimit = !is_quoted && DELIMITERS.contains(&character);
-        if character == '"' {
-            is_quoted = !is_quoted;
-        } else if may_delimit && *delimiter.get_or_insert(character) == character {
-            cells.push(String::new());
-        } else if let Some(cell) = cells.last_mut() {
-            cell.push(character);
-        }
-    }
-
-    cells.iter().map(|cell| cell.trim().to_owned()).collect()
-}
-
 /// Returns the text of a cell that begins with a quote, and the bytes after its closing quote.
+///
+/// The `csv` crate does not fit records: it repairs wrong quotes in silence, and takes only
+/// separators of one byte.
 fn unquoted(cell: &[u8]) -> Result<(Bytes, &[u8]), LineError> {
     let mut text = Vec::new();
     let mut at = 1;

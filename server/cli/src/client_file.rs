@@ -97,7 +97,7 @@ pub(crate) fn use_java_names(values: &mut BTreeMap<String, String>) -> Result<()
     for (property, java) in PEM_FILES {
         let Some(path) = values.remove(property) else { continue };
         let path = PathBuf::from(path.trim());
-        let text = std::fs::read_to_string(&path).map_err(|cause| ClientFileError::ReadPem {
+        let text = quipu_text::read(&path).map_err(|cause| ClientFileError::ReadPem {
             property,
             path,
             cause,

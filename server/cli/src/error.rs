@@ -127,10 +127,13 @@ pub enum LineError {
 /// The reason why a line of a file of offsets is wrong. The message continues "line 7 of FILE".
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PositionError {
-    #[error("is not TOPIC,PARTITION,WHERE")]
+    #[error("is not TOPIC,PARTITION,WHERE: three cells between commas, semicolons or tabs")]
     WrongCells,
-    #[error("is a header that names no column `offset`, or none `topic`")]
-    NoPositionColumn,
+    #[error(
+        "is neither TOPIC,PARTITION,WHERE nor a header of exactly the columns topic, partition \
+         and offset; remove titles, comments and other columns"
+    )]
+    WrongHeader,
     #[error("has '{text}' where a partition belongs")]
     NotAPartition { text: String },
     #[error("has no position: {0}; write numbers with digits only")]

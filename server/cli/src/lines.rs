@@ -2,32 +2,29 @@
 //! byte-order mark: it is removed, and if it stands for UTF-16, as PowerShell writes it, the whole
 //! input is converted to UTF-8.
 
-use std::io::{self, BufRead, Cursor, ErrorKind, Read};
+use std::io::{self, BufRead, Cursor, Read};
 
 use bytes::Bytes;
-
-/// Converts the two bytes of a UTF-16 code unit.
-type Unit = fn([u8; 2]) -> u16;
+use encoding_rs::{Encoding, UTF_8};
 
 /// An input that is read line by line.
 pub(crate) struct Lines {
     input: Box<dyn BufRead + Send>,
     /// The most bytes of a line. A longer line is split.
     limit: u64,
-    wide: Option<Unit>,
     is_begun: bool,
 }
 
 impl Lines {
     /// Creates a reader. Reads nothing yet.
     pub(crate) fn new(input: Box<dyn BufRead + Send>, limit: u64) -> Lines {
-        Lines { input, limit, wide: None, is_begun: false }
+        Lines { input, limit, is_begun: false }
     }
 
     /// Returns all lines that have arrived, and waits only if there is none. The list is empty
     /// after the last line. A line that is longer than the limit may be returned whole.
     pub(crate) fn next_many(&mut self) -> io::Result<Vec<Bytes>> {
-        if self.is_begun && self.wide.is_none() {
+        if self.is_begun {
             let buffered = self.input.fill_buf()?;
             if buffered.is_empty() {
                 return Ok(Vec::new());
@@ -44,33 +41,20 @@ impl Lines {
     }
 
     /// Returns the next line without its line ending, or `None` after the last line.
-    pub(crate) fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
-        if let Some(unit) = self.wide {
-            return self.next_wide(unit);
-        }
-
+    fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut line = Vec::new();
         (&mut self.input).take(self.limit).read_until(b'\n', &mut line)?;
+
         if !std::mem::replace(&mut self.is_begun, true) {
-            let unit: Option<Unit> = match line.as_slice() {
-                [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
-                [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
-                _ => None,
-            };
-
-            if let Some(unit) = unit {
-                // Line endings have two bytes in UTF-16, so the line is read again.
-                let rest = std::mem::replace(&mut self.input, Box::new(io::empty()));
-                self.input = Box::new(Cursor::new(line.split_off(2)).chain(rest));
-                self.wide = Some(unit);
-                return self.next_wide(unit);
-            }
-
-            if line.starts_with(&[0xef, 0xbb, 0xbf]) {
-                line.drain(..3);
-                if line.is_empty() {
-                    return Ok(None);
+            match Encoding::for_bom(&line) {
+                // Records need not be text, so the bytes after this mark are not decoded.
+                Some((encoding, length)) if encoding == UTF_8 => drop(line.drain(..length)),
+                Some(_) => {
+                    self.input.read_to_end(&mut line)?;
+                    self.input = Box::new(Cursor::new(quipu_text::decode(&line)?));
+                    return self.next();
                 }
+                None => {}
             }
 
             if line.last() == Some(&b'\r') && (line.len() as u64) < self.limit {
@@ -83,34 +67,6 @@ impl Lines {
         }
 
         Ok((!line.is_empty()).then(|| without_end(line)))
-    }
-
-    fn next_wide(&mut self, unit: Unit) -> io::Result<Option<Vec<u8>>> {
-        let mut units = Vec::new();
-        while (units.len() as u64) < self.limit {
-            if self.input.fill_buf()?.is_empty() {
-                break;
-            }
-
-            let mut pair = [0; 2];
-            self.input.read_exact(&mut pair).map_err(|error| match error.kind() {
-                ErrorKind::UnexpectedEof => io::Error::new(
-                    ErrorKind::InvalidData,
-                    "it ends in the middle of a character of UTF-16",
-                ),
-                _ => error,
-            })?;
-
-            units.push(unit(pair));
-            if units.last() == Some(&u16::from(b'\n')) {
-                break;
-            }
-        }
-
-        let text = String::from_utf16(&units).map_err(|_| {
-            io::Error::new(ErrorKind::InvalidData, "it is not UTF-16, as its first bytes say")
-        })?;
-        Ok((!text.is_empty()).then(|| without_end(text.into_bytes())))
     }
 }
 
@@ -180,7 +136,8 @@ mod tests {
             [&b"a\xff\xfe\r\x00"[..], b"\xef\xbb\xbfb"]
         );
         assert_eq!(lines(b"10 %\r20 %").unwrap(), [b"10 %\r20 %"]);
-        assert!(lines(b"\xff\xfea").unwrap_err().to_string().contains("in the middle"));
+        assert_eq!(lines(b"\xef\xbb\xbfa\xff").unwrap(), [b"a\xff"]);
+        assert!(lines(b"\xff\xfea").unwrap_err().to_string().contains("line 1 is not UTF-16"));
         assert!(
             lines(b"\xff\xfe\x00\xd8\n\x00").unwrap_err().to_string().contains("is not UTF-16")
         );

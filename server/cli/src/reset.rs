@@ -84,7 +84,7 @@ impl ResetArgs {
             .map(|(topic, to)| (topic, vec![Position { partitions: self.partition.clone(), to }]));
 
         match &self.from_file {
-            Some(path) => positions_file::read(path, &self.group),
+            Some(path) => positions_file::read(path),
             None => Ok(named.into_iter().collect()),
         }
     }

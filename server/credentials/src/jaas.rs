@@ -29,7 +29,7 @@ pub fn single_entry(text: &str) -> Option<Entry> {
 
 /// Parses a file. Returns the entries of each section.
 pub fn file(text: &str) -> Result<BTreeMap<String, Vec<Entry>>, JaasError> {
-    let mut parser = Parser { rest: text.trim_start_matches('\u{feff}') };
+    let mut parser = Parser { rest: text };
     let mut sections = BTreeMap::new();
 
     while !parser.is_at_end() {

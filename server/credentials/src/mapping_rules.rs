@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
+use regex::Regex;
 
 use crate::java_regex::JavaRegex;
 pub use crate::java_regex::RegexError;
@@ -11,8 +11,10 @@ use crate::subject::Subject;
 
 /// The first rule of a list.
 static RULE: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r"^\s*(?:DEFAULT|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,|$)")
-        .expect("the pattern is valid")
+    Regex::new(
+        r"^(?-u:\s)*(?:DEFAULT|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))(?-u:\s)*(?:,|$)",
+    )
+    .expect("the pattern is valid")
 });
 
 /// Rules such as `RULE:^CN=(.*?),OU=Staff$/$1/L,DEFAULT`. The first one that matches the whole

@@ -93,14 +93,17 @@ async fn parse(head: &Parts, body: Incoming) -> Result<Request, ApiError> {
                 "A web page may only read; send this without the header Origin",
             ));
         }
-        _ => media_types::to_utf8(read(body).await?),
+        _ => read(body).await?,
     };
     if !body.is_empty() && !media_types::is_json(header(head, CONTENT_TYPE)) {
         return Err(ApiError::new(415, "HTTP 415 Unsupported Media Type"));
     }
 
+    let body = quipu_text::decode(&body)
+        .map_err(|why| ApiError::new(400, format!("The body is not text: {why}")))?;
+
     let query = head.uri.query().unwrap_or_default();
-    Request::parse(head.method.as_str(), head.uri.path(), query, &body)
+    Request::parse(head.method.as_str(), head.uri.path(), query, body.as_bytes())
 }
 
 async fn read(body: Incoming) -> Result<Bytes, ApiError> {

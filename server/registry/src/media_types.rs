@@ -1,7 +1,5 @@
 //! The media types of requests and responses. All are JSON.
 
-use bytes::Bytes;
-
 pub(crate) const DEFAULT: &str = "application/vnd.schemaregistry.v1+json";
 const ALL: [&str; 3] = [DEFAULT, "application/vnd.schemaregistry+json", "application/json"];
 
@@ -29,26 +27,6 @@ pub(crate) fn is_json(content_type: &str) -> bool {
     ALL.iter()
         .chain(&["application/octet-stream", ""])
         .any(|known| known.eq_ignore_ascii_case(name))
-}
-
-/// Returns a body in UTF-8 without a byte order mark. Tools on Windows send one, often with UTF-16.
-pub(crate) fn to_utf8(body: Bytes) -> Bytes {
-    let (unit, rest): (fn([u8; 2]) -> u16, _) = match &*body {
-        [0xEF, 0xBB, 0xBF, ..] => return body.slice(3..),
-        [0xFF, 0xFE, rest @ ..] => (u16::from_le_bytes, rest),
-        [0xFE, 0xFF, rest @ ..] => (u16::from_be_bytes, rest),
-        _ => return body,
-    };
-
-    let units = Vec::from_iter(rest.as_chunks().0.iter().copied().map(unit));
-    String::from_utf16(&units).map_or(body, Bytes::from)
-}
-
-#[test]
-fn body_with_a_byte_order_mark_is_read() {
-    for body in [&b"{}"[..], b"\xEF\xBB\xBF{}", b"\xFF\xFE{\0}\0", b"\xFE\xFF\0{\0}"] {
-        assert_eq!(to_utf8(body.into()), "{}");
-    }
 }
 
 #[test]

@@ -72,7 +72,7 @@ fn of_file(
         cause,
     };
 
-    let text = std::fs::read_to_string(path).map_err(|error| failed(error.into()))?;
+    let text = quipu_text::read(path).map_err(|error| failed(error.into()))?;
     let mut sections = syntax::file(&text).map_err(|error| failed(error.into()))?;
     let entries = names.iter().find_map(|name| sections.remove(*name));
     let entries = entries

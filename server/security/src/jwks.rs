@@ -168,8 +168,7 @@ impl Source {
             }
         };
 
-        let document: Value =
-            serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes))?;
+        let document: Value = serde_json::from_str(&quipu_text::decode(&bytes)?)?;
         let keys = document["keys"].as_array().ok_or(JwksError::MissingKeys)?;
 
         Ok(signing_keys(keys, unreadable))

@@ -30,8 +30,16 @@ impl<'a> Cursor<'a> {
         Some(before)
     }
 
+    /// Takes a character or its escape sequence. Only in a class can the pattern end before it.
+    pub(super) fn take_character(&mut self) -> Result<char, PatternError> {
+        match self.take().ok_or(PatternError::UnclosedClass)? {
+            '\\' => self.take_escaped(),
+            other => Ok(other),
+        }
+    }
+
     /// Takes up to `most` digits.
-    pub(super) fn take_digits(&mut self, radix: u32, most: usize) -> &'a str {
+    fn take_digits(&mut self, radix: u32, most: usize) -> &'a str {
         let count = self.0.chars().take(most).take_while(|c| c.is_digit(radix)).count();
         let (digits, rest) = self.0.split_at(count);
         self.0 = rest;
@@ -39,7 +47,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Takes what follows a backslash, and returns the character that it stands for.
-    pub(super) fn take_escaped(&mut self) -> Result<char, PatternError> {
+    fn take_escaped(&mut self) -> Result<char, PatternError> {
         match self.take_digits(8, 3) {
             "" => {}
             // A single digit would be a backreference.
@@ -73,9 +81,4 @@ impl<'a> Cursor<'a> {
 
 fn character(digits: &str, radix: u32) -> Result<char, PatternError> {
     u32::from_str_radix(digits, radix).ok().and_then(char::from_u32).ok_or(PatternError::Escape)
-}
-
-/// Returns a character as regex-lite reads it literally, inside and outside of classes.
-pub(super) fn literal(character: char) -> String {
-    format!("\\x{{{:x}}}", u32::from(character))
 }

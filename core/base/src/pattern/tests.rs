@@ -1,6 +1,7 @@
 //! Patterns, with the results that RE2/J gives.
 
 use proptest::prelude::*;
+use regex_syntax::ast::ErrorKind;
 
 use super::{MAX_PATTERN_BYTES, Pattern, PatternError};
 
@@ -74,27 +75,41 @@ fn flags_last_until_their_group_ends() {
         ("(?i)a(?-i:b)(?U)c*", "AbC", "AB"),
         ("(?s:.).", "\na", "\n\n"),
         ("(?m)a$\n^b", "a\nb", "ab"),
-        ("(?P<first>a)(?<second>b)", "ab", "a"),
+        ("(?P<first>a)(?<2nd>b)", "ab", "a"),
+        ("(?)(?ii)a(?i-i)b+(?i)?c", "AC", "AB"),
+    ]);
+}
+
+#[test]
+fn characters_beyond_ascii_match_whole_and_keep_their_case() {
+    check(&[
+        (r".[^a]\W\S", "éééé", "éé"),
+        ("(?i)é[à-ük]", "éK", "Ék"),
+        (r"[\w\d\s]", "a", "é"),
+        (r"é\ba", "éa", "aa"),
     ]);
 }
 
 #[test]
 fn invalid_patterns_name_their_fault() {
     let refused = [
-        (PatternError::Parentheses, &["(a", "a)|(b"][..]),
+        (PatternError::Syntax(ErrorKind::GroupUnclosed), &["(a"][..]),
+        (PatternError::Syntax(ErrorKind::GroupUnopened), &["a)|(b"]),
+        (PatternError::Syntax(ErrorKind::ClassRangeInvalid), &["[b-a]", "[é-à]"]),
+        (PatternError::Syntax(ErrorKind::RepetitionMissing), &["*", "a|+", "(?i)*", "(?i:*)"]),
+        (PatternError::Syntax(ErrorKind::RepetitionCountInvalid), &["a{2,1}"]),
         (PatternError::UnclosedClass, &["[a", "[]", "[^]"]),
-        (PatternError::Class, &["[b-a]", "[[:letter:]]"]),
+        (PatternError::ClassName, &["[[:letter:]]"]),
         (PatternError::Escape, &["\\", r"(a)\1", r"\Z", r"\x4", r"\x{}", r"[a-\d]", r"\E"]),
         (PatternError::UnicodeClass, &[r"\pL", r"[\P{Greek}]"]),
-        (PatternError::Flags, &["(?=a)a", "(?x)a", "(?i-)", "(?i"]),
-        (PatternError::GroupName, &["(?P<a>x)(?P<a>y)", "(?<>a)", "(?<!a)b"]),
-        (PatternError::Repetition, &["*", "a|+", "(?i)*", "a**", "a*+", "a{2}{3}"]),
-        (PatternError::Counts, &["a{1001}", "a{2,1}", "a{1001,}", "a{99999999999999999999}"]),
+        (PatternError::Group, &["(?=a)a", "(?x)a", "(?u)a", "(?i-)", "(?i", "(?<>a)", "(?<!a)b"]),
+        (PatternError::Repetition, &["a**", "a*+", "a{2}{3}"]),
+        (PatternError::Count, &["a{1001}", "a{1001,}", "a{99999999999999999999}"]),
     ];
 
     for (error, patterns) in refused {
         for pattern in patterns {
-            assert_eq!(Pattern::new(pattern).err(), Some(error), "{pattern}");
+            assert_eq!(Pattern::new(pattern).err().as_ref(), Some(&error), "{pattern}");
         }
     }
 }
@@ -103,11 +118,21 @@ fn invalid_patterns_name_their_fault() {
 fn large_patterns_are_refused() {
     let long = format!("[{}]", "a".repeat(MAX_PATTERN_BYTES));
     let deep = "(".repeat(5000) + &")".repeat(5000);
-    let multiplied = "(".repeat(9) + &"){1000}".repeat(9);
+    let multiplied = "(".repeat(9) + "a" + &"){1000}".repeat(9);
 
-    for pattern in [&long, &deep, &multiplied, "(a{1000}){1000}"] {
+    for pattern in [&long, &multiplied, "(a{1000}){1000}"] {
         assert_eq!(Pattern::new(pattern).err(), Some(PatternError::TooLarge));
     }
+    let error = Pattern::new(&deep).unwrap_err();
+    assert!(matches!(error, PatternError::Syntax(ErrorKind::NestLimitExceeded(_))));
+}
+
+#[test]
+fn pattern_names_up_to_63_characters_beyond_ascii() {
+    let class = |count| format!("[{}]", String::from_iter(('一'..).step_by(2).take(count)));
+
+    check(&[(&class(63), "\u{4e7c}", "\u{4e7d}")]);
+    assert_eq!(Pattern::new(&class(64)).err(), Some(PatternError::TooManyCharacters));
 }
 
 #[test]

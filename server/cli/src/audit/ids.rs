@@ -63,9 +63,9 @@ fn text(bytes: &[u8]) -> String {
 fn field(value: &[u8], path: &str) -> Option<String> {
     let json = match value {
         [0, ..] => value.get(REGISTRY_PREFIX_BYTES..)?,
-        _ => value.strip_prefix("\u{feff}".as_bytes()).unwrap_or(value),
+        _ => value,
     };
-    let document: Value = serde_json::from_slice(json).ok()?;
+    let document: Value = serde_json::from_str(&quipu_text::decode(json).ok()?).ok()?;
 
     // A name may have a dot itself.
     let nested = || document.pointer(&format!("/{}", path.replace('.', "/")));

@@ -8,7 +8,6 @@ use quipu_admin::reassignments::assignments::Assignment;
 use serde_json::Value;
 
 use crate::error::CommandError;
-use crate::settings::text::{Fallback, decode};
 
 const MOST_BYTES: u64 = 256 << 20;
 const EXAMPLE: &str =
@@ -32,7 +31,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<Assignment>, CommandError> {
 }
 
 fn parse(bytes: &[u8]) -> Result<Vec<Assignment>, String> {
-    let text = decode(bytes, Fallback::None).map_err(|why| why.to_string())?;
+    let text = quipu_text::decode(bytes).map_err(|why| why.to_string())?;
     let plan: Value = serde_json::from_str(&text).map_err(|why| {
         format!("{why}; it must hold one plan and nothing else, such as {EXAMPLE}")
     })?;

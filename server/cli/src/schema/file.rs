@@ -58,11 +58,15 @@ pub(super) fn read_text(path: &Path) -> Result<String, SchemaError> {
         true => std::io::stdin().take(FILE_BYTES).read_to_end(&mut bytes),
         false => File::open(path).and_then(|file| file.take(FILE_BYTES).read_to_end(&mut bytes)),
     };
-    read.map_err(|cause| SchemaError::ReadFile { path: path.into(), cause })?;
+    let text = read
+        .and_then(|_| quipu_text::decode(&bytes))
+        .map_err(|cause| SchemaError::ReadFile { path: path.into(), cause })?;
 
-    let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-    let text = text.ok_or_else(|| SchemaError::NotUtf8(path.into()))?;
-    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
+    // UTF-16 without a byte-order mark is valid UTF-8, with a zero in every other byte.
+    if text.contains('\0') {
+        return Err(SchemaError::NotUtf8(path.into()));
+    }
+    Ok(text.replace("\r\n", "\n"))
 }
 
 /// Returns the language that a file's ending or its text leave no doubt about.

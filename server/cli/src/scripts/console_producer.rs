@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use quipu_client::{Acks, NewRecord, Partitioner, ProducerSettings};
 use quipu_protocol::record::RecordHeader;
-use regex_lite::Regex;
+use regex::Regex;
 
 use super::connection::{ConnectionFlags, Role};
 use super::error::ScriptError;

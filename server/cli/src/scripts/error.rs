@@ -42,7 +42,7 @@ pub enum ScriptError {
     #[error("a group assigns the partitions of its members; remove --partition or the group")]
     PartitionInGroup,
     #[error("headers.separator is an invalid regex: {cause}")]
-    InvalidHeadersSeparator { cause: regex_lite::Error },
+    InvalidHeadersSeparator { cause: regex::Error },
     #[error("--state takes a value only with --list")]
     StateWithoutList,
     #[error("name a broker with -b HOST:PORT")]

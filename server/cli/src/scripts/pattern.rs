@@ -5,7 +5,7 @@ use std::str::FromStr;
 use quipu_admin::connection::Connection;
 use quipu_admin::topics;
 use quipu_protocol::wire::messages::metadata::MetadataResponseTopic;
-use regex_lite::Regex;
+use regex::Regex;
 
 use crate::error::{ArgumentError, CommandError};
 use crate::visibility::note_hidden;

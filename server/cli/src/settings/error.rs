@@ -6,7 +6,6 @@ use std::io;
 use std::path::PathBuf;
 
 use super::given::Origin;
-use super::text::DecodeError;
 
 /// The reason why a source of settings cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -32,8 +31,6 @@ pub enum SettingsError {
     SecretVariable { origin: Origin, name: String },
     #[error("cannot read the config file {path}: {cause}")]
     Read { path: PathBuf, cause: io::Error },
-    #[error("cannot read the config file {path}: {cause}")]
-    Decode { path: PathBuf, cause: DecodeError },
     #[error("{origin}: \\u{digits} is no character")]
     InvalidEscape { origin: Origin, digits: String },
     /// The settings that `listeners` has replaced do not make an address.
@@ -81,8 +78,6 @@ pub enum ProviderError {
     MissingPath,
     #[error("cannot read {path}: {cause}")]
     Read { path: PathBuf, cause: io::Error },
-    #[error("cannot read {path}: {cause}")]
-    Decode { path: PathBuf, cause: DecodeError },
     #[error(transparent)]
     Properties(Box<SettingsError>),
 }

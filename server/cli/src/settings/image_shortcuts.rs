@@ -278,8 +278,8 @@ fn plain_users<'a>(users: impl Iterator<Item = &'a User>) -> String {
 }
 
 fn read(variable: &str, path: &str) -> Result<String, SettingsError> {
-    match std::fs::read_to_string(path) {
-        Ok(text) => Ok(text.trim_start_matches('\u{feff}').trim().to_owned()),
+    match quipu_text::read(path) {
+        Ok(text) => Ok(text.trim().to_owned()),
         Err(why) => Err(invalid(variable, &format!("cannot read {path}: {why}"))),
     }
 }

@@ -9,15 +9,14 @@ pub mod kafka_environment;
 mod obsolete;
 mod properties;
 mod providers;
-pub(crate) mod text;
 mod toml_file;
 
 use std::path::Path;
 
 use quipu_base::config::Settings;
+use quipu_text::{decode, decode_properties, with_line_feeds};
 
 use self::error::SettingsError;
-use self::text::Fallback;
 use obsolete::is_obsolete;
 
 pub use environment::{from_environment, is_of_a_service};
@@ -66,12 +65,12 @@ pub fn merge(layers: &[Vec<Given>]) -> Result<Settings, Vec<SettingsError>> {
 /// extension decides. A file with another extension is read as TOML if that is possible, else as
 /// properties.
 pub fn from_file(path: &Path) -> Result<Vec<Given>, SettingsError> {
-    let bytes =
-        std::fs::read(path).map_err(|cause| SettingsError::Read { path: path.into(), cause })?;
     let ending = path.extension().and_then(|ending| ending.to_str());
-    let fallback = if ending == Some("toml") { Fallback::None } else { Fallback::Latin1 };
-    let text = text::decode(&bytes, fallback)
-        .map_err(|cause| SettingsError::Decode { path: path.into(), cause })?;
+    let decode = if ending == Some("toml") { decode } else { decode_properties };
+    let text = std::fs::read(path)
+        .and_then(|bytes| decode(&bytes))
+        .map(|text| with_line_feeds(&text))
+        .map_err(|cause| SettingsError::Read { path: path.into(), cause })?;
 
     match ending {
         Some("properties") => properties::read(path, &text),

@@ -9,7 +9,6 @@ use quipu_base::config::value_validation::words;
 use super::error::{ProviderError, SettingsError, VariableError};
 use super::given::{Given, is_secret};
 use super::properties;
-use super::text::{self, Fallback};
 
 /// A source of the values of variables. Each stands for a class of Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -191,10 +190,10 @@ impl Provider {
 }
 
 fn read(path: &Path) -> Result<String, ProviderError> {
-    let bytes =
-        std::fs::read(path).map_err(|cause| ProviderError::Read { path: path.into(), cause })?;
-    text::decode(&bytes, Fallback::Latin1)
-        .map_err(|cause| ProviderError::Decode { path: path.into(), cause })
+    std::fs::read(path)
+        .and_then(|bytes| quipu_text::decode_properties(&bytes))
+        .map(|text| quipu_text::with_line_feeds(&text))
+        .map_err(|cause| ProviderError::Read { path: path.into(), cause })
 }
 
 #[cfg(test)]

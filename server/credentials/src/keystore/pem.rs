@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use base64ct::{Base64, Encoding};
-use regex_lite::Regex;
+use regex::Regex;
 use rustls_pki_types::PrivateKeyDer;
 
 use super::contents::{Contents, Passwords};

@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args};
 use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
 use quipu_admin::offset_reset::{OffsetReset, Position, ResetTarget};
-use regex_lite::Regex;
+use regex::Regex;
 
 use crate::error::{ArgumentError, CommandError};
 use crate::moment;
@@ -161,7 +161,7 @@ fn datetime(text: &str) -> Result<i64, ArgumentError> {
 
 /// Parses a duration of ISO 8601. Returns the time that long ago, in milliseconds since 1970.
 fn ago(text: &str) -> Result<i64, ArgumentError> {
-    let form = Regex::new(r"(?i)^P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+\.?\d*)S)?)?$")
+    let form = Regex::new(r"(?i-u)^P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+\.?\d*)S)?)?$")
         .expect("the regex is valid");
     let parts = form.captures(text).filter(|_| text.contains(|c: char| c.is_ascii_digit()));
     let parts = parts.ok_or(ArgumentError::NotADuration)?;

@@ -1,0 +1,84 @@
+//! Decodes the files and bodies that users provide. A byte-order mark selects UTF-8 or UTF-16, and
+//! is no part of the text.
+
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use encoding_rs::{DecoderResult, Encoding, UTF_8, WINDOWS_1252};
+
+/// Returns the text of a file, as [`decode`] does.
+pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
+    decode(&std::fs::read(path)?)
+}
+
+/// Decodes UTF-8, or the encoding of a byte-order mark. The error names the first invalid line.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    decode_as(UTF_8, bytes)
+}
+
+/// Decodes Java properties by Java's rule (JEP 226): a file that is not UTF-8 is Latin-1.
+pub fn decode_properties(bytes: &[u8]) -> io::Result<String> {
+    decode_as(if str::from_utf8(bytes).is_ok() { UTF_8 } else { WINDOWS_1252 }, bytes)
+}
+
+/// Returns a text with `\n` for each of the three kinds of line end.
+pub fn with_line_feeds(text: &str) -> String {
+    text.replace("\r\n", "\n").replace('\r', "\n")
+}
+
+fn decode_as(unmarked: &'static Encoding, bytes: &[u8]) -> io::Result<String> {
+    let mut decoder = unmarked.new_decoder();
+    let capacity = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
+    let mut text = String::with_capacity(capacity.ok_or(ErrorKind::OutOfMemory)?);
+
+    let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut text, true);
+    if result == DecoderResult::InputEmpty {
+        return Ok(text);
+    }
+
+    let line = with_line_feeds(&text).matches('\n').count() + 1;
+    let why = format!("line {line} is not {}; save it as UTF-8", decoder.encoding().name());
+    Err(io::Error::new(ErrorKind::InvalidData, why))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(unit).collect()
+    }
+
+    #[test]
+    fn byte_order_mark_selects_the_encoding() {
+        for bytes in [
+            "a=é😀".as_bytes(),
+            "\u{feff}a=é😀".as_bytes(),
+            &utf16("\u{feff}a=é😀", u16::to_le_bytes),
+            &utf16("\u{feff}a=é😀", u16::to_be_bytes),
+        ] {
+            assert_eq!(decode(bytes).unwrap(), "a=é😀", "{bytes:?}");
+            assert_eq!(decode_properties(bytes).unwrap(), "a=é😀", "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn only_properties_may_be_latin_1() {
+        assert_eq!(decode_properties(b"a=\xe9").unwrap(), "a=é");
+        assert!(decode(b"a=\xe9").is_err());
+    }
+
+    #[test]
+    fn invalid_bytes_are_refused_with_their_line() {
+        for (bytes, expected) in [
+            (&b"\xef\xbb\xbfa\r\nb\rc=\xe9\n"[..], "line 3 is not UTF-8;"),
+            (b"\xff\xfea", "line 1 is not UTF-16LE;"),
+            (b"\xfe\xff\0\n\xd8\0\0\n", "line 2 is not UTF-16BE;"),
+        ] {
+            for decoded in [decode(bytes), decode_properties(bytes)] {
+                let error = decoded.unwrap_err().to_string();
+                assert!(error.starts_with(expected), "{error}");
+            }
+        }
+    }
+}
