@@ -23,8 +23,7 @@ pub struct BrokerActivity {
     pub traffic: Option<Traffic>,
 }
 
-/// Requests the activity of a broker. Returns `None` if the broker keeps none: it is not Quipu, or
-/// an older release.
+/// Requests the activity of a broker. Returns `None` if the broker is not Quipu.
 pub async fn read(cluster: &Connection, broker: i32) -> Result<Option<BrokerActivity>, AdminError> {
     let resource = DescribeConfigsResource {
         resource_type: BROKER,

@@ -9,8 +9,8 @@ use crate::connection::Connection;
 use crate::error::AdminError;
 use crate::health::Health;
 
-/// Sends a command. Returns false without sending it if the brokers are of another make or an older
-/// release, which would store it as a config.
+/// Sends a command. Returns false without sending it if the brokers are not Quipu: they would
+/// store it as a config.
 pub async fn command(cluster: &Connection, command: &str) -> Result<bool, AdminError> {
     let view = ClusterView::describe(cluster, &cluster.metadata(Some(&[])).await?).await;
     if view.reports.values().all(|report| report.status.is_none()) {

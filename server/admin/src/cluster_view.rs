@@ -23,7 +23,6 @@ use crate::broker_reports::{BrokerReport, request_reports};
 use crate::connection::Connection;
 use crate::direct::call_any;
 use crate::error::{BrokerError, QuorumError};
-use crate::older_status::status_of;
 use crate::probe::{LAST_REQUEST_TIMEOUT, MAX_CONCURRENT_REQUESTS, call_at};
 
 /// How long a cluster may take to fence a dead broker: Quipu, and any Kafka
@@ -95,7 +94,7 @@ impl ClusterView {
         let begun = Instant::now();
         loop {
             let view = ClusterView::describe(cluster, &metadata).await;
-            let is_quipu = view.reports.values().any(|report| report.disk.is_some());
+            let is_quipu = view.reports.values().any(|report| report.status.is_some());
             let limit = MISSED_AFTER[usize::from(!is_quipu)].min(cluster.timeout);
             let counts =
                 |id: &i32| view.brokers.iter().any(|broker| broker.id == *id && !broker.fenced);
@@ -139,7 +138,11 @@ impl ClusterView {
         Observations {
             brokers: self.brokers.clone(),
             quorum,
-            reports: self.reports.iter().map(|(id, report)| (*id, status_of(report))).collect(),
+            reports: self
+                .reports
+                .iter()
+                .map(|(id, report)| (*id, report.status.clone().unwrap_or_default()))
+                .collect(),
             silent: self.silent.iter().map(|(id, why)| (*id, why.to_string())).collect(),
             denied: denied.map(|(id, _)| *id).collect(),
         }

@@ -329,7 +329,7 @@ pub enum AdminError {
         state: String,
     },
 
-    /// The coordinator is not Quipu, or is an older version.
+    /// The coordinator is not Quipu.
     #[error("this broker keeps no history of groups; see its log")]
     NoHistory,
 

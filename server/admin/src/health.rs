@@ -163,4 +163,6 @@ impl Health {
 }
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod status_tests;
+#[cfg(test)]
+mod tests;

@@ -32,7 +32,6 @@ pub mod maintenance;
 pub mod moment;
 pub mod offset_reset;
 pub mod offsets;
-mod older_status;
 pub mod pace;
 pub mod paged_metadata;
 mod probe;

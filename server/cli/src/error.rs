@@ -245,7 +245,7 @@ pub enum CommandError {
     )]
     UnsafeToStop { broker: i32, why: Hindrance },
     #[error(
-        "no broker reports that it has this command. It needs a current release of Quipu, and the ACLs \
+        "no broker reports that it has this command. It needs brokers of Quipu, and the ACLs \
          DescribeConfigs, AlterConfigs and Alter on the cluster"
     )]
     NoBucketCommands,

@@ -1,6 +1,7 @@
 //! DescribeQuorum: whichever broker is asked, the leader of the metadata quorum reports the
 //! progress of its voters.
 
+use quipu_base::health::status::{BrokerStatus, STATUS};
 use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::quorum::Voter;
@@ -234,14 +235,13 @@ fn removed_voter_is_not_reported_after_the_leader_is_lost() {
     let resource = DescribeConfigsResource {
         resource_type: BROKER,
         resource_name: (left + 1).to_string(),
-        configuration_keys: Some(vec!["quipu.quorum.voters".into()]),
+        configuration_keys: Some(vec![STATUS.into()]),
     };
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
     let Response::DescribeConfigs(told) = trio.rigs[left].ask(request) else { panic!() };
-    let mut voters = [leader + 1, left + 1];
-    voters.sort_unstable();
-    let expected = format!("{},{}", voters[0], voters[1]);
-    assert_eq!(told.results[0].configs[0].value, Some(expected));
+    let values = told.results[0].configs.iter().filter_map(|config| config.value.as_deref());
+    let status = BrokerStatus::decode(values).expect("the broker has a status");
+    assert_eq!(status.quorum_voters, [leader as i32 + 1, left as i32 + 1].into());
 }
 
 #[test]

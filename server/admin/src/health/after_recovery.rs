@@ -18,7 +18,6 @@ use crate::cluster_view::ClusterView;
 use crate::connection::Connection;
 use crate::error::AdminError;
 use crate::hanging_transactions::{self, OpenTransaction};
-use crate::older_status::status_of;
 use crate::truncated_offsets::{self, TruncatedOffset};
 
 /// How long after a restore the logs are compared.
@@ -68,7 +67,7 @@ fn may_mismatch(report: &BrokerReport, now: SystemTime) -> bool {
     let since_epoch = now.duration_since(UNIX_EPOCH).unwrap_or_default();
 
     restored_at.is_some_and(|at| since_epoch < at + COMPARED_FOR)
-        || status_of(report).problems.contains(&Problem::CleanupPaused)
+        || report.status.as_ref().is_some_and(|it| it.problems.contains(&Problem::CleanupPaused))
 }
 
 fn hangs(open: &OpenTransaction) -> Finding {

@@ -22,6 +22,15 @@ use crate::error::QuorumError;
 /// The leader's clock.
 const NOW: i64 = 1_700_000_100_000;
 
+pub(super) fn reporting(status: BrokerStatus) -> BrokerReport {
+    BrokerReport { status: Some(status), ..BrokerReport::default() }
+}
+
+/// Returns the status of a broker with these `--voters` and problems.
+pub(super) fn status(voters: &[i32], problems: Vec<Problem>) -> BrokerStatus {
+    BrokerStatus { voters: voters.iter().copied().collect(), problems, ..BrokerStatus::default() }
+}
+
 fn voter(id: i32, end: i64, fetched_ms_ago: i64, level_ms_ago: i64) -> ReplicaState {
     ReplicaState {
         replica_id: id,
@@ -64,7 +73,7 @@ fn view(quorum: Result<QuorumView, QuorumError>, fenced: &[i32]) -> ClusterView 
     }
 }
 
-pub(crate) fn well() -> ClusterView {
+pub(super) fn well() -> ClusterView {
     view(Ok(quorum(vec![voter(2, 100, 300, 300), voter(3, 99, 200, 700)])), &[])
 }
 
@@ -110,8 +119,8 @@ fn cluster_without_problems_is_healthy() {
 #[test]
 fn offsets_topic_that_waits_for_more_brokers_is_a_problem() {
     let with = |factor, voters: &[i32]| {
-        let voters = voters.iter().copied().collect();
-        let report = BrokerReport { offsets_factor: Some(factor), voters, ..Default::default() };
+        let report =
+            reporting(BrokerStatus { offsets_factor: Some(factor), ..status(voters, vec![]) });
         let view = ClusterView { reports: [(1, report)].into(), ..well() };
         kinds(&found(&view, partition(1, &[1], &[1]), 1))
     };
@@ -123,12 +132,8 @@ fn offsets_topic_that_waits_for_more_brokers_is_a_problem() {
 
 #[test]
 fn offsets_topic_cannot_count_on_a_decommissioned_broker() {
-    let report = BrokerReport {
-        offsets_factor: Some(3),
-        voters: [1, 2, 3].into(),
-        decommissioning: [3].into(),
-        ..Default::default()
-    };
+    let status = status(&[1, 2, 3], vec![Problem::Decommissioning { broker: 3 }]);
+    let report = reporting(BrokerStatus { offsets_factor: Some(3), ..status });
     let view = ClusterView { reports: [(1, report)].into(), ..well() };
     let kinds = kinds(&found(&view, partition(1, &[1], &[1]), 1));
 
@@ -138,11 +143,8 @@ fn offsets_topic_cannot_count_on_a_decommissioned_broker() {
 #[test]
 fn offsets_topic_needs_a_running_broker_that_stays() {
     let waits = |fenced: &[i32], decommissioning: &[i32]| {
-        let report = BrokerReport {
-            voters: [1, 2, 3].into(),
-            decommissioning: decommissioning.iter().copied().collect(),
-            ..Default::default()
-        };
+        let problems = decommissioning.iter().map(|id| Problem::Decommissioning { broker: *id });
+        let report = reporting(status(&[1, 2, 3], problems.collect()));
         let view = ClusterView { reports: [(1, report)].into(), ..view(well().quorum, fenced) };
         let health = found(&view, partition(1, &[1], &[1]), 1);
 
@@ -157,8 +159,7 @@ fn offsets_topic_needs_a_running_broker_that_stays() {
 #[test]
 fn offsets_topic_needs_a_broker_without_a_cordon() {
     let waits = |cordoned: &[i32]| {
-        let status = BrokerStatus { is_cordoned: true, ..Default::default() };
-        let report = BrokerReport { status: Some(status), ..Default::default() };
+        let report = reporting(BrokerStatus { is_cordoned: true, ..Default::default() });
         let reports = cordoned.iter().map(|id| (*id, report.clone())).collect();
         let health = found(&ClusterView { reports, ..well() }, partition(1, &[1], &[1]), 1);
 
@@ -351,7 +352,7 @@ fn silent(quorum: Result<QuorumView, QuorumError>, silent: &[i32], fenced: &[i32
         .iter()
         .map(|id| (*id, CallError::Failed(Failure::local("connection refused"))))
         .collect();
-    let settings = BrokerReport { voters: BTreeSet::from([1, 2, 3]), ..BrokerReport::default() };
+    let settings = reporting(status(&[1, 2, 3], vec![]));
     view.reports =
         (1..=3).filter(|id| !silent.contains(id)).map(|id| (id, settings.clone())).collect();
     view
@@ -383,10 +384,9 @@ fn lost_quorum_names_the_voters_to_start() {
 fn lost_quorum_does_not_ask_for_a_removed_voter() {
     let none = leaderless();
     let mut view = silent(Err(none), &[2, 3], &[]);
-    view.reports.get_mut(&1).unwrap().quorum_voters = BTreeSet::from([1, 2]);
-    let older_version =
-        BrokerReport { voters: BTreeSet::from([1, 2, 3]), ..BrokerReport::default() };
-    view.reports.insert(4, older_version);
+    let quorum_voters = BTreeSet::from([1, 2]);
+    view.reports.insert(1, reporting(BrokerStatus { quorum_voters, ..status(&[1, 2, 3], vec![]) }));
+    view.reports.insert(4, reporting(status(&[1, 2, 3], vec![])));
     let health = found(&view, partition(1, &[1], &[1]), 1);
     assert_eq!(health.findings[0].nodes, [2]);
     assert!(health.findings[0].text.contains("2 of the voters 1,2 must run; 2 does not answer"));
@@ -411,7 +411,8 @@ fn damaged_records_are_reported_with_a_remedy() {
         [(&[1, 2][..], "replaced by a copy automatically"), (&[1], "There is no other replica")]
     {
         let mut view = silent(well().quorum, &[], &[]);
-        view.reports.get_mut(&1).unwrap().damaged = BTreeSet::from([("t".to_string(), 0)]);
+        let damaged = Problem::LogDamaged { partitions: vec![("t".to_string(), 0)] };
+        view.reports.insert(1, reporting(status(&[1, 2, 3], vec![damaged])));
         let health = found(&view, partition(1, replicas, replicas), 1);
         assert_eq!(kinds(&health), [("log_damaged", true, vec![1])]);
         assert!(health.findings[0].text.contains(words), "{}", health.findings[0].text);
@@ -470,8 +471,9 @@ fn replica_that_lags_for_no_known_cause_stays_a_problem() {
 #[test]
 fn full_disk_explains_failing_logs_and_missing_replicas() {
     let mut view = well();
-    let failing = [("t".to_owned(), 0)].into();
-    view.reports.insert(3, BrokerReport { disk: Some((1, 2)), failing, ..Default::default() });
+    let full = Problem::DiskFull { free_bytes: 1, reserve_bytes: 2, directory: None, led: vec![] };
+    let failing = Problem::LogFailing { partitions: vec![("t".to_owned(), 0)] };
+    view.reports.insert(3, reporting(status(&[], vec![full, failing])));
     let health = found(&view, partition(1, &[1, 2, 3], &[1, 2]), 2);
 
     let causes: Vec<_> =

@@ -31,8 +31,7 @@ pub(super) fn missing(refusal: Refusal) -> Html {
     match refusal {
         Refusal::NotQuipu => empty(
             "This needs Quipu",
-            "These brokers do not report it to clients: they are Apache Kafka, another broker, or \
-             an older release of Quipu.",
+            "These brokers do not report it to clients: they are Apache Kafka or another broker.",
         ),
         Refusal::Denied => {
             empty("Not allowed", "This user needs an ACL for DescribeConfigs on the cluster.")
