@@ -29,11 +29,11 @@ mod visit;
 use std::io;
 use std::net::TcpListener;
 use std::rc::Rc;
-use std::thread::JoinHandle;
+use std::thread::{Builder, JoinHandle};
 
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
-use quipu_http::server::{Service, WebServer};
+use quipu_http::server::{Limits, Service, WebServer};
 use tokio::task::spawn_local;
 
 use crate::http::responses::{self, Body, Response};
@@ -53,11 +53,11 @@ pub fn start(listeners: Vec<TcpListener>, options: ConsoleOptions) -> io::Result
         name: "console",
         listeners,
         tls: options.tls.clone(),
-        connections: CONNECTIONS,
-        stack_bytes: quipu_schemas::STACK_BYTES,
+        limits: Limits::with_keep_alive(CONNECTIONS),
     };
+    let thread = Builder::new().name("quipu-console".into()).stack_size(quipu_schemas::STACK_BYTES);
 
-    server.start(move || ConsoleService(Console::new(options, port)))
+    server.start(thread, move || ConsoleService(Console::new(options, port)))
 }
 
 impl Service for ConsoleService {

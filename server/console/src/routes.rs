@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, SET_COOKIE};
 use hyper::{HeaderMap, Method, Request, StatusCode};
 use quipu_client::ClientSettings;
+use quipu_http::body;
 use quipu_http::url::HttpUrl;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_local;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::actions::outcome::Outcome;
 use crate::actions::table::{self as actions, Action};
@@ -131,7 +131,10 @@ impl Console {
 
         let is_post = head.method == Method::POST;
         let form = match is_post {
-            true => read_form(body, if session.is_some() { FORM_BYTES } else { LOGIN_BYTES }).await,
+            true => {
+                let limit_bytes = if session.is_some() { FORM_BYTES } else { LOGIN_BYTES };
+                body::read(body, limit_bytes, BODY_TIMEOUT).await.ok()
+            }
             false => Some(Bytes::new()),
         };
         let Some(form) = form else {
@@ -373,11 +376,6 @@ fn form_page(form: &Form, asked: &Asked<'_>, token: &str, error: Option<&Console
         is_form: true,
         ..Page::default()
     }
-}
-
-async fn read_form(body: Incoming, limit_bytes: usize) -> Option<Bytes> {
-    let read = timeout(BODY_TIMEOUT, Limited::new(body, limit_bytes).collect()).await;
-    Some(read.ok()?.ok()?.to_bytes())
 }
 
 fn settings(options: &ConsoleOptions) -> ClientSettings {

@@ -1,4 +1,7 @@
-//! What the console and the schema registry share: an HTTP server on one thread, and URLs.
+//! The HTTP client and the HTTP server that all of Quipu uses.
 
+pub mod body;
+pub mod client;
+pub mod pool;
 pub mod server;
 pub mod url;

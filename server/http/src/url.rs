@@ -33,7 +33,7 @@ pub enum UrlError {
 
 impl HttpUrl {
     /// Returns the host, and the port unless it is the scheme's default.
-    pub fn authority(&self) -> String {
+    fn authority(&self) -> String {
         match (self.is_https, self.port) {
             (true, 443) | (false, 80) => self.host.clone(),
             (_, port) => format!("{}:{port}", self.host),

@@ -1,10 +1,9 @@
 //! The reasons why a request to a registry fails.
 
-use std::io;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use quipu_transport::security::HandshakeFailure;
+use quipu_http::client::HttpError;
 
 /// The reason why a registry has not done what was asked.
 #[derive(Debug, thiserror::Error)]
@@ -22,15 +21,9 @@ pub enum RegistryError {
     /// It has not answered in time.
     #[error("the schema registry does not answer within {} s", .0.as_secs_f64())]
     TimedOut(Duration),
-    /// There is no connection.
-    #[error("the schema registry cannot be reached: {0}")]
-    Io(#[from] io::Error),
-    /// The handshake has failed.
-    #[error("no TLS with the schema registry: {0}")]
-    Tls(#[from] HandshakeFailure),
-    /// The response is no HTTP, too large, or not the JSON of a registry.
-    #[error("the response of the schema registry cannot be read: {0}")]
-    Response(Box<dyn std::error::Error + Send + Sync>),
+    /// There is no connection, or the response is not that of a registry.
+    #[error("{}: {}", failure(.0), .0)]
+    Http(#[from] HttpError),
     /// The schema is beyond a limit, or does not compile.
     #[error("{0}")]
     Schema(String),
@@ -45,5 +38,13 @@ impl RegistryError {
     /// Returns whether the registry has said that it has no such subject.
     pub fn is_unknown_subject(&self) -> bool {
         matches!(self, RegistryError::Refused { code: Some(40401), .. })
+    }
+}
+
+fn failure(error: &HttpError) -> &'static str {
+    match error {
+        HttpError::Connect(_) | HttpError::TimedOut(_) => "the schema registry cannot be reached",
+        HttpError::Tls(_) => "no TLS with the schema registry",
+        HttpError::Exchange(_) => "the response of the schema registry cannot be read",
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use hyper::header::{
     ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderName, ORIGIN, WWW_AUTHENTICATE,
@@ -13,11 +12,11 @@ use hyper::header::{
 };
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
+use quipu_http::body::{self, BodyError};
 use quipu_http::server::Service;
 use quipu_registry::error::ApiError;
 use quipu_registry::interface::Answer;
 use quipu_registry::request::Request;
-use tokio::time::timeout;
 
 use crate::driver::Driver;
 use crate::logins::Users;
@@ -36,9 +35,9 @@ pub(crate) struct RegistryService {
 }
 
 impl Service for RegistryService {
-    type Body = Full<Bytes>;
+    type Body = String;
 
-    async fn respond(self, request: hyper::Request<Incoming>) -> Response<Full<Bytes>> {
+    async fn respond(self, request: hyper::Request<Incoming>) -> Response<String> {
         let (head, body) = request.into_parts();
         let media_type = media_types::negotiate(header(&head, ACCEPT));
 
@@ -56,7 +55,7 @@ impl Service for RegistryService {
         if status == StatusCode::UNAUTHORIZED {
             response = response.header(WWW_AUTHENTICATE, r#"Basic realm="schema registry""#);
         }
-        response.body(Full::new(body.into())).expect("the status and the headers are valid")
+        response.body(body).expect("the status and the headers are valid")
     }
 }
 
@@ -107,16 +106,15 @@ async fn parse(head: &Parts, body: Incoming) -> Result<Request, ApiError> {
 }
 
 async fn read(body: Incoming) -> Result<Bytes, ApiError> {
-    match timeout(BODY_TIMEOUT, Limited::new(body, BODY_BYTES).collect()).await {
-        Ok(Ok(whole)) => Ok(whole.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(ApiError::new(
+    body::read(body, BODY_BYTES, BODY_TIMEOUT).await.map_err(|why| match why {
+        BodyError::TooLarge => ApiError::new(
             42209,
             format!(
                 "The request has more than {BODY_BYTES} bytes; split the schema with references"
             ),
-        )),
-        Ok(Err(_)) | Err(_) => Err(ApiError::new(408, "The body of the request has not arrived")),
-    }
+        ),
+        BodyError::Incomplete => ApiError::new(408, "The body of the request has not arrived"),
+    })
 }
 
 fn header(head: &Parts, name: HeaderName) -> &str {

@@ -11,8 +11,9 @@ mod options;
 use std::io;
 use std::net::TcpListener;
 use std::rc::Rc;
+use std::thread::Builder;
 
-use quipu_http::server::WebServer;
+use quipu_http::server::{Limits, WebServer};
 
 use crate::driver::Driver;
 use crate::exchange::RegistryService;
@@ -28,13 +29,14 @@ pub fn start(listeners: Vec<TcpListener>, mut options: RegistryOptions) -> io::R
         name: "registry",
         listeners,
         tls: options.tls.take(),
-        connections: CONNECTIONS,
-        stack_bytes: quipu_schemas::STACK_BYTES,
+        limits: Limits::with_keep_alive(CONNECTIONS),
     };
+    let thread =
+        Builder::new().name("quipu-registry".into()).stack_size(quipu_schemas::STACK_BYTES);
 
     let begin = move || {
         let users = options.logins.take().map(|it| Users::new(it, options.bootstrap.clone()));
         RegistryService { users: users.map(Rc::new), driver: Driver::start(options) }
     };
-    server.start(begin).map(drop)
+    server.start(thread, begin).map(drop)
 }

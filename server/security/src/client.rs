@@ -31,6 +31,10 @@ pub(crate) fn with_login(tls: Option<Arc<ClientConfig>>, sasl: Option<Credential
     Security { connector: Some(Arc::new(Login { tls, sasl })), ..Security::default() }
 }
 
+pub(crate) fn without_login(tls: ClientConfig) -> Arc<dyn Connector> {
+    Arc::new(Login { tls: Some(Arc::new(tls)), sasl: None })
+}
+
 struct Login {
     tls: Option<Arc<ClientConfig>>,
     sasl: Option<Credentials>,

@@ -2,26 +2,22 @@
 //! no login waits for it.
 
 use std::io;
-use std::net::SocketAddr;
 use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Mutex, Weak, mpsc};
 use std::time::{Duration, Instant};
 
 use base64ct::{Base64UrlUnpadded, Encoding};
-use bytes::Bytes;
-use http_body_util::{BodyExt, Empty, Limited};
+use hyper::header::USER_AGENT;
 use hyper::{Request, Uri};
-use hyper_util::rt::TokioIo;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use jsonwebtoken::{DecodingKey, Header};
+use quipu_http::client::{HttpError, fetch};
 use quipu_protocol::quoted::quoted;
-use quipu_transport::security::Socket;
 use serde_json::{Map, Value};
 
 use crate::error::SecurityError;
-use crate::handshake_error::HandshakeError;
 use crate::settings::SecuritySettings;
-use crate::{jwt_signatures, tls};
+use crate::{jwt_signatures, web_client};
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const MAX_BYTES: usize = 1 << 20;
@@ -156,16 +152,8 @@ impl Source {
     /// Loads the keys. `unreadable` holds the names of those that the last load has warned about.
     fn load(&self, unreadable: &mut Vec<String>) -> Result<Vec<Jwk>, JwksError> {
         let bytes = match self {
-            Source::File(path) => std::fs::read(path)?.into(),
-            Source::Url(uri, settings) => {
-                // The time limit begins after the lookup, which is slow while a name server is down.
-                let addresses = addresses_of(uri)?;
-                let request =
-                    async { tokio::time::timeout(PATIENCE, get(uri, &addresses, settings)).await };
-
-                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-                runtime.block_on(request)??
-            }
+            Source::File(path) => std::fs::read(path)?,
+            Source::Url(uri, settings) => download(uri, settings)?,
         };
 
         let document: Value = serde_json::from_str(&quipu_text::decode(&bytes)?)?;
@@ -232,43 +220,18 @@ fn signing_key(key: &Value) -> Option<Jwk> {
     serde_json::from_value(needed.into()).ok()
 }
 
-fn addresses_of(uri: &Uri) -> Result<Vec<SocketAddr>, JwksError> {
-    let host = uri.host().ok_or(JwksError::MissingHost)?.trim_matches(['[', ']']);
-    let default_port = if uri.scheme_str() == Some("https") { 443 } else { 80 };
+fn download(uri: &Uri, settings: &SecuritySettings) -> Result<Vec<u8>, JwksError> {
+    let is_https = uri.scheme_str() == Some("https");
+    let tls = is_https.then(|| web_client::to_provider(settings)).transpose()?;
+    let request = Request::get(uri).header(USER_AGENT, "quipu").body(String::new());
+    let request = request.map_err(HttpError::exchange)?;
 
-    Ok(quipu_transport::names::addresses_of(host, uri.port_u16().unwrap_or(default_port))?)
-}
-
-async fn get(
-    uri: &Uri,
-    addresses: &[SocketAddr],
-    settings: &SecuritySettings,
-) -> Result<Bytes, JwksError> {
-    let authority = uri.authority().ok_or(JwksError::MissingHost)?;
-    let is_tls = uri.scheme_str() == Some("https");
-    let host = authority.host().trim_matches(['[', ']']);
-    let mut socket: Box<dyn Socket> = Box::new(tokio::net::TcpStream::connect(addresses).await?);
-
-    if is_tls {
-        socket = tls::connect(tls::web_client(settings)?.into(), host, socket).await?.0;
-    }
-
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(socket)).await?;
-    tokio::spawn(connection);
-
-    let request = Request::get(uri.path_and_query().map_or("/", |path| path.as_str()));
-    let request = request
-        .header("host", authority.as_str())
-        .header("user-agent", "quipu")
-        .body(Empty::<Bytes>::new())?;
-    let response = sender.send_request(request).await?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let response = runtime.block_on(fetch(request, tls.as_deref(), MAX_BYTES, PATIENCE))?;
     if !response.status().is_success() {
         return Err(JwksError::Status(response.status()));
     }
-
-    let body = Limited::new(response.into_body(), MAX_BYTES).collect().await;
-    Ok(body.map_err(JwksError::Body)?.to_bytes())
+    Ok(response.into_body().into())
 }
 
 /// The reason why the keys cannot be loaded.
@@ -276,24 +239,14 @@ async fn get(
 enum JwksError {
     #[error("it has no list \"keys\"")]
     MissingKeys,
-    #[error("it has no host")]
-    MissingHost,
     #[error("the answer is {0}")]
     Status(hyper::StatusCode),
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
-    Timeout(#[from] tokio::time::error::Elapsed),
-    #[error(transparent)]
     Settings(#[from] SecurityError),
     #[error(transparent)]
-    Handshake(#[from] HandshakeError),
-    #[error(transparent)]
-    Request(#[from] hyper::http::Error),
-    #[error(transparent)]
-    Http(#[from] hyper::Error),
-    #[error(transparent)]
-    Body(Box<dyn std::error::Error + Send + Sync>),
+    Http(#[from] HttpError),
     #[error(transparent)]
     Json(#[from] serde_json::Error),
 }

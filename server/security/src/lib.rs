@@ -19,7 +19,6 @@ mod jwt_signatures;
 mod keystore;
 mod listener;
 mod own_certificate;
-pub mod own_endpoint;
 mod peers;
 pub mod random;
 mod realm;

@@ -5,7 +5,6 @@ use std::future::Future;
 use std::sync::Arc;
 
 use quipu_base::config::value_validation::words;
-use quipu_base::sasl::mechanisms::Mechanism;
 use quipu_credentials::subject::{Subject, UnreadableCertificate};
 use quipu_transport::security::HandshakeFailure;
 use quipu_transport::security::{Handshake, Socket};
@@ -19,7 +18,6 @@ use crate::buffered_socket::BufferedSocket;
 use crate::error::SecurityError;
 use crate::handshake_error::HandshakeError;
 use crate::handshake_error::LoginError;
-use crate::jaas;
 use crate::own_certificate::Identity;
 use crate::settings::SecuritySettings;
 use crate::trust::Trust;
@@ -108,11 +106,6 @@ pub(crate) fn client_with(
         Some(own) => builder.with_client_cert_resolver(own.resolver()),
         None => builder.with_no_client_auth(),
     })
-}
-
-/// Returns the client for an OAuth provider. As in Kafka, its `ssl.*` settings are JAAS options.
-pub(crate) fn web_client(settings: &SecuritySettings) -> Result<ClientConfig, SecurityError> {
-    client(&SecuritySettings::new(&jaas::of_listener(settings, Mechanism::Bearer)?))
 }
 
 /// Returns a handshake in the form that the shell takes.

@@ -1,23 +1,26 @@
 //! `quipu ready`: the health check of a container, which asks its broker or its schema registry for `/health/ready`.
 
-use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::error::Error;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use bytes::Bytes;
 use clap::Args;
+use hyper::{Request, Response, StatusCode};
 use quipu_cli::remote::put;
 use quipu_cli::settings::error::messages;
-use quipu_security::own_endpoint;
+use quipu_http::client::fetch;
 use quipu_security::settings::SecuritySettings;
+use quipu_security::{HTTP_LISTENER, web_client};
 
+use crate::endpoint::Endpoint;
 use crate::plan::http_settings;
 use crate::registry::{image_variables, names};
 
-/// How long each step of a request may take.
+/// How long a request may take.
 const TIMEOUT: Duration = Duration::from_secs(2);
-const ANSWER_BYTES: u64 = 1 << 20;
+const ANSWER_BYTES: usize = 1 << 20;
 
 /// Flags of `quipu ready`.
 #[derive(Args, Debug)]
@@ -35,8 +38,8 @@ impl ReadyArgs {
     pub(crate) fn run(self) -> ExitCode {
         match self.ask() {
             Ok(answer) => {
-                put(answer.split_once("\r\n\r\n").map_or("", |(_, body)| body.trim()));
-                ExitCode::from(u8::from(answer.split(' ').nth(1) != Some("200")))
+                put(String::from_utf8_lossy(answer.body()).trim());
+                ExitCode::from(u8::from(answer.status() != StatusCode::OK))
             }
             Err(why) => {
                 eprintln!("error: {why}");
@@ -45,29 +48,23 @@ impl ReadyArgs {
         }
     }
 
-    fn ask(self) -> Result<String, String> {
+    fn ask(self) -> Result<Response<Bytes>, String> {
         let address = self.http_listen.or_else(address_of_registry);
         let (given, endpoint) =
             http_settings(self.config, address).map_err(|all| messages(all).join("; "))?;
-        let endpoint = endpoint.ok_or("name the broker's HTTP endpoint with --http-listen")?;
-        let host = if endpoint.is_wildcard() { "127.0.0.1" } else { &endpoint.host };
+        let mut endpoint = endpoint.ok_or("name the broker's HTTP endpoint with --http-listen")?;
+        if endpoint.is_wildcard() {
+            endpoint.host = "127.0.0.1".into();
+        }
 
         let settings = SecuritySettings::new(given.iter().map(|it| (&it.name, &it.value)));
         let with_tls = given.iter().rfind(|it| it.name == "quipu.http.tls");
         let expects_tls = with_tls.is_some_and(|it| it.value.eq_ignore_ascii_case("true"));
 
-        let get = |has_tls: bool| {
-            let stream = connect(host, endpoint.port)?;
-            if has_tls {
-                exchange(own_endpoint::secure(&settings, stream)?)
-            } else {
-                exchange(stream)
-            }
-        };
-
         // A flag of the broker may have set what its variables do not.
+        let get = |has_tls| get(&endpoint, &settings, has_tls);
         let answer = get(expects_tls).or_else(|why| get(!expects_tls).map_err(|_| why));
-        answer.map_err(|why| format!("{host}:{} does not answer: {why}", endpoint.port))
+        answer.map_err(|why| format!("{endpoint} does not answer: {why}"))
     }
 }
 
@@ -79,26 +76,15 @@ fn address_of_registry() -> Option<String> {
     image_variables::read(&variables).ok()?.0.settings.remove(names::LISTEN)
 }
 
-fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
-    let mut connected = Err(io::ErrorKind::AddrNotAvailable.into());
-    for address in (host, port).to_socket_addrs()? {
-        connected = connected.or_else(|_| TcpStream::connect_timeout(&address, TIMEOUT));
-    }
+fn get(
+    endpoint: &Endpoint,
+    settings: &SecuritySettings,
+    has_tls: bool,
+) -> Result<Response<Bytes>, Box<dyn Error>> {
+    let tls = has_tls.then(|| web_client::to_own_node(settings, HTTP_LISTENER)).transpose()?;
+    let scheme = if has_tls { "https" } else { "http" };
+    let request = Request::get(format!("{scheme}://{endpoint}/health/ready")).body(String::new())?;
 
-    let stream = connected?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.set_write_timeout(Some(TIMEOUT))?;
-    Ok(stream)
-}
-
-fn exchange(mut stream: impl Read + Write) -> io::Result<String> {
-    stream.write_all(b"GET /health/ready HTTP/1.0\r\n\r\n")?;
-
-    // The end of a TLS stream may be an error, after the whole answer.
-    let mut answer = Vec::new();
-    let ended = stream.take(ANSWER_BYTES).read_to_end(&mut answer);
-    if answer.starts_with(b"HTTP/") {
-        return Ok(String::from_utf8_lossy(&answer).into_owned());
-    }
-    Err(ended.err().unwrap_or_else(|| io::Error::other("it has closed the connection")))
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    Ok(runtime.block_on(fetch(request, tls.as_deref(), ANSWER_BYTES, TIMEOUT))?)
 }

@@ -49,7 +49,7 @@ pub(super) async fn run(args: &DevArgs) -> Result<(), DevError> {
     let held = layout.check_ports()?;
     let console = console::bind(args, &layout)?;
     let registry = registry::bind(args, &layout)?;
-    let interface = Interface::bind().await?;
+    let interface = Interface::bind()?;
     drop(held);
 
     let journal = Rc::new(Journal::start());
@@ -79,7 +79,7 @@ pub(super) async fn run(args: &DevArgs) -> Result<(), DevError> {
         let registry = registry.map(|registry| registry.url);
         let report = report(args.format, &layout, &interface, console.transpose()?, registry);
         if writeln!(io::stdout(), "{report}").is_ok() || !args.ephemeral {
-            interface.serve(injector.clone()).await;
+            interface.serve(injector.clone()).await?;
         }
         Ok(())
     };

@@ -20,12 +20,13 @@ mod sampler;
 mod share_group_metrics;
 mod topic_metrics;
 
-use std::future::Future;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::thread;
 
 use quipu_client::Address;
+use quipu_http::server::WebServer;
 use quipu_net::Node;
 use tokio::sync::mpsc;
 use tracing::warn;
@@ -61,12 +62,18 @@ impl Monitoring {
 
         let health = Arc::new(Health::new(draft.protection.stores.certificate_status.clone()));
         let address = listener.local_addr().map_err(failed)?;
-        let (sender, scrapes) = mpsc::channel(http::CONNECTIONS);
+        let (sender, scrapes) = mpsc::channel(http::LIMITS.connections);
         let routes = http::Routes { health: Arc::clone(&health), scrapes: sender };
-        on_thread(
-            "quipu-http",
-            http::serve(listener, draft.protection.http.acceptor.clone(), routes),
-        )?;
+
+        let tls = draft.protection.http.acceptor.clone();
+        let server = WebServer {
+            name: "HTTP endpoint",
+            listeners: vec![listener],
+            tls,
+            limits: http::LIMITS,
+        };
+        let thread = thread::Builder::new().name("quipu-http".into());
+        server.start(thread, || routes).map_err(MonitoringError::Threads)?;
         Ok(Some(Monitoring { health, scrapes, address }))
     }
 
@@ -86,21 +93,16 @@ impl Monitoring {
 
         self.health.watch(node.monitor());
         let sampler = Sampler::new(node.monitor(), self.health, own, plan.config.metrics_series);
-        on_thread("quipu-metrics", sampler.run(self.scrapes))?;
+
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(MonitoringError::Threads)?;
+        let run = move || runtime.block_on(sampler.run(self.scrapes));
+        thread::Builder::new()
+            .name("quipu-metrics".into())
+            .spawn(run)
+            .map_err(MonitoringError::Threads)?;
         Ok(self.address)
     }
-}
-
-/// Runs a task on a thread and a runtime of its own, until the process ends.
-fn on_thread(
-    name: &str,
-    task: impl Future<Output = ()> + Send + 'static,
-) -> Result<(), MonitoringError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let thread = runtime.and_then(|runtime| {
-        std::thread::Builder::new().name(name.into()).spawn(move || runtime.block_on(task))
-    });
-    thread.map(drop).map_err(|cause| MonitoringError::Threads { cause })
 }
 
 /// The reason why the HTTP endpoint cannot start.
@@ -111,8 +113,8 @@ pub(crate) enum MonitoringError {
          address with --http-listen (quipu.http.listen)"
     )]
     Listen { endpoint: Endpoint, cause: io::Error },
-    #[error("cannot start threads: {cause}")]
-    Threads { cause: io::Error },
+    #[error("cannot start threads: {0}")]
+    Threads(io::Error),
     #[error(transparent)]
     Address(#[from] PlanError),
     #[error(transparent)]

@@ -236,7 +236,11 @@ impl Bucket {
 /// Copies a short body, which may be a slice of a connection's much larger buffer. The cache of
 /// downloads counts only the slice.
 fn in_own_memory(body: Bytes) -> Bytes {
-    if body.len() <= http_client::BUFFER_BYTES { Bytes::copy_from_slice(&body) } else { body }
+    if body.len() <= quipu_http::client::BUFFER_BYTES {
+        Bytes::copy_from_slice(&body)
+    } else {
+        body
+    }
 }
 
 impl ObjectStore for Bucket {

@@ -12,7 +12,7 @@ use object_store::aws::{
 use object_store::{RetryConfig, StaticCredentialProvider};
 use quipu_base::config::Settings;
 use quipu_base::config::remote::AccessKeys;
-use quipu_security::web_client::WebTls;
+use quipu_security::web_client;
 
 use super::error::StoreError;
 use super::http_client::HttpClient;
@@ -192,7 +192,7 @@ fn configure(
     let endpoint =
         [Key::S3Endpoint, Key::Endpoint].iter().find_map(|key| builder.get_config_value(key));
     let is_plain = endpoint.map(|endpoint| is_plain(&endpoint)).transpose()? == Some(true);
-    let tls = (!is_plain).then(|| WebTls::new(settings.get("quipu.remote.s3.ca.file")));
+    let tls = (!is_plain).then(|| web_client::trusting(settings.get("quipu.remote.s3.ca.file")));
 
     let max_retries = if usage == Use::Restore { 100 } else { 2 };
     let retry = RetryConfig { max_retries, retry_timeout: timeout, ..RetryConfig::default() };

@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use quipu_client::TopicPartition;
+use quipu_http::client::HttpError;
 use quipu_http::url::{HttpUrl, UrlError};
 use quipu_protocol::ids::Offset;
 use quipu_registry_client::error::RegistryError;
@@ -51,7 +52,7 @@ pub enum SchemaError {
 
 fn remedy(cause: &RegistryError) -> &'static str {
     match cause {
-        RegistryError::Io(_) => "; --schema-registry names another",
+        RegistryError::Http(HttpError::Connect(_)) => "; --schema-registry names another",
         _ if cause.status() == Some(401) => {
             "; --command-config takes basic.auth.user.info=USER:PASSWORD, or \
              basic.auth.credentials.source=SASL_INHERIT for the login of the cluster"

@@ -4,15 +4,11 @@ use std::error::Error;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bytes::Bytes;
 use clap::{Args, Subcommand};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::header::{AUTHORIZATION, HOST};
+use hyper::header::AUTHORIZATION;
 use hyper::{Method, Request};
-use hyper_util::rt::TokioIo;
+use quipu_http::client::fetch;
 use serde_json::Value;
-use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 use super::error::FaultError;
 use super::fault::Fault;
@@ -57,8 +53,7 @@ impl FaultArgs {
             Action::Cause(fault) => (Method::POST, serde_json::json!(fault).to_string(), "done"),
             Action::Report => (Method::GET, String::new(), "report"),
         };
-        let answer = timeout(TIMEOUT, exchange(address, token, method, body)).await;
-        let answer = answer.unwrap_or_else(|late| Err(late.into())).map_err(|cause| {
+        let answer = exchange(address, token, method, body).await.map_err(|cause| {
             FaultError::Unreachable { url: format!("http://{address}"), cause: cause.to_string() }
         })?;
 
@@ -76,17 +71,10 @@ async fn exchange(
     method: Method,
     body: String,
 ) -> Result<Value, Box<dyn Error + Send + Sync>> {
-    let stream = TokioIo::new(TcpStream::connect(address).await?);
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
-    tokio::spawn(connection);
+    let request = Request::builder().method(method).uri(format!("http://{address}/faults"));
+    let request = request.header(AUTHORIZATION, format!("Bearer {token}")).body(body)?;
 
-    let request = Request::builder().method(method).uri("/faults");
-    let request =
-        request.header(HOST, address.to_string()).header(AUTHORIZATION, format!("Bearer {token}"));
-    let response = sender.send_request(request.body(Full::new(Bytes::from(body)))?).await?;
-
-    let body = Limited::new(response.into_body(), ANSWER_BYTES).collect().await?;
-    Ok(serde_json::from_slice(&body.to_bytes())?)
+    Ok(serde_json::from_slice(fetch(request, None, ANSWER_BYTES, TIMEOUT).await?.body())?)
 }
 
 fn address(url: &str) -> Result<SocketAddr, &'static str> {

@@ -1,35 +1,34 @@
 //! The HTTP interface for faults: on loopback, and only for callers that have its token.
 
-use std::convert::Infallible;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
+use hyper::header::AUTHORIZATION;
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::{TokioIo, TokioTimer};
 use quipu_cli::entropy::entropy;
+use quipu_http::body;
+use quipu_http::server::{Limits, Service, WebServer, response};
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
-use tokio::task::{JoinSet, spawn_local};
-use tokio::time::{sleep, timeout};
+use tokio::task::spawn_local;
 
 use super::error::FaultError;
 use super::fault::Fault;
 use super::injector::Injector;
 
-/// The most open connections. Further ones wait to be accepted.
-const CONNECTIONS: usize = 64;
 const REQUEST_BYTES: usize = 16 << 10;
 /// How long the head of a request, and then its body, may take.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const LIMITS: Limits = Limits {
+    connections: 64,
+    keep_alive: false,
+    life: Duration::MAX,
+    head_timeout: READ_TIMEOUT,
+    head_bytes: REQUEST_BYTES,
+};
+const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 type Refusal = (StatusCode, String);
 
@@ -41,10 +40,9 @@ pub(in crate::dev) struct Interface {
 }
 
 impl Interface {
-    pub(in crate::dev) async fn bind() -> Result<Interface, FaultError> {
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let failed = |cause| FaultError::Listen { address, cause };
-        let listener = TcpListener::bind(address).await.map_err(failed)?;
+    pub(in crate::dev) fn bind() -> Result<Interface, FaultError> {
+        let failed = |cause| FaultError::Listen { address: ADDRESS, cause };
+        let listener = quipu_net::listen(ADDRESS).map_err(failed)?;
 
         let url = format!("http://{}", listener.local_addr().map_err(failed)?);
         let random = entropy().map_err(|why| FaultError::NotNow(why.to_string()))?;
@@ -52,53 +50,39 @@ impl Interface {
     }
 
     /// Answers until it is dropped.
-    pub(in crate::dev) async fn serve(&self, injector: Rc<Injector>) {
-        let routes = Rc::new(Routes { injector, authorization: format!("Bearer {}", self.token) });
-        let mut connections = JoinSet::new();
+    pub(in crate::dev) async fn serve(self, injector: Rc<Injector>) -> Result<(), FaultError> {
+        let routes = Routes { injector, authorization: format!("Bearer {}", self.token) };
+        let server = WebServer {
+            name: "interface for faults",
+            listeners: vec![self.listener],
+            tls: None,
+            limits: LIMITS,
+        };
 
-        loop {
-            while connections.try_join_next().is_some() {}
-            if connections.len() >= CONNECTIONS {
-                connections.join_next().await;
-            }
-
-            let Ok((stream, _)) = self.listener.accept().await else {
-                sleep(ACCEPT_PAUSE).await;
-                continue;
-            };
-
-            let routes = routes.clone();
-            connections.spawn_local(async move {
-                let mut server = http1::Builder::new();
-                server.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
-                server.keep_alive(false).half_close(true).max_buf_size(REQUEST_BYTES);
-
-                let service = service_fn(|request| routes.answer(request));
-                let _ = server.serve_connection(TokioIo::new(stream), service).await;
-            });
-        }
+        server.serve(routes).await.map_err(|cause| FaultError::Listen { address: ADDRESS, cause })
     }
 }
 
+#[derive(Clone)]
 struct Routes {
     injector: Rc<Injector>,
     authorization: String,
 }
 
-impl Routes {
-    async fn answer(
-        &self,
-        request: Request<Incoming>,
-    ) -> Result<Response<Full<Bytes>>, Infallible> {
+impl Service for Routes {
+    type Body = String;
+
+    async fn respond(self, request: Request<Incoming>) -> Response<String> {
         let (status, body) = match self.route(request).await {
             Ok(body) => (StatusCode::OK, body),
             Err((status, why)) => (status, json!({"error": why})),
         };
 
-        let response = Response::builder().status(status).header(CONTENT_TYPE, "application/json");
-        Ok(response.body(Full::new(format!("{body}\n").into())).expect("the header is valid"))
+        response(status, "application/json", format!("{body}\n"))
     }
+}
 
+impl Routes {
     async fn route(&self, request: Request<Incoming>) -> Result<Value, Refusal> {
         // The time that a comparison of hashes takes says nothing about the token.
         let given = request.headers().get(AUTHORIZATION).map_or(&[][..], |value| value.as_bytes());
@@ -118,12 +102,11 @@ impl Routes {
 
     async fn cause(&self, body: Incoming) -> Result<Value, Refusal> {
         let invalid = |why: String| (StatusCode::BAD_REQUEST, why);
-        let Ok(Ok(body)) = timeout(READ_TIMEOUT, Limited::new(body, REQUEST_BYTES).collect()).await
-        else {
+        let Ok(body) = body::read(body, REQUEST_BYTES, READ_TIMEOUT).await else {
             return Err(invalid(format!("send at most {REQUEST_BYTES} bytes, within 5 s")));
         };
 
-        let fault: Fault = serde_json::from_slice(&body.to_bytes()).map_err(|why| {
+        let fault: Fault = serde_json::from_slice(&body).map_err(|why| {
             let why = why.to_string().replace("unknown variant", "unknown fault");
             invalid(format!(r#"{why}; a fault looks like {{"fault": "kill", "broker": 1}}"#))
         })?;
