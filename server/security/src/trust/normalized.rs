@@ -6,22 +6,27 @@
 
 use std::collections::BTreeMap;
 
+use pkcs8::der::asn1::{AnyRef, ObjectIdentifier};
+use pkcs8::der::{Decode, Encode, Tag, TagNumber, Tagged};
 use tokio_rustls::rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
 };
-use x509_cert::der::asn1::AnyRef;
-use x509_cert::der::oid::{AssociatedOid, ObjectIdentifier};
-use x509_cert::der::{Decode, Encode};
-use x509_cert::ext::pkix::{BasicConstraints, CertificatePolicies, ExtendedKeyUsage};
-use x509_cert::{Certificate, Version};
+
+const POLICIES: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.32");
+const BASIC_CONSTRAINTS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.19");
+const PURPOSES: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.37");
+
+/// The tags of two optional fields in the signed part of a certificate.
+const VERSION: Tag = Tag::ContextSpecific { constructed: true, number: TagNumber::N0 };
+const EXTENSIONS: Tag = Tag::ContextSpecific { constructed: true, number: TagNumber::N3 };
+const VERSION_3: &[u8] = b"\x02\x01\x02";
 
 /// Policies may be critical, but Java asks for none. A critical `policyConstraints` is still
 /// refused.
-const DROPPED_OF_ISSUERS: &[ObjectIdentifier] = &[CertificatePolicies::OID];
+const DROPPED_OF_ISSUERS: &[ObjectIdentifier] = &[POLICIES];
 /// The last certificate may also call itself an authority, or be for any purpose. Its purposes are
 /// checked before.
-const DROPPED_OF_OWN: &[ObjectIdentifier] =
-    &[CertificatePolicies::OID, BasicConstraints::OID, ExtendedKeyUsage::OID];
+const DROPPED_OF_OWN: &[ObjectIdentifier] = &[POLICIES, BASIC_CONSTRAINTS, PURPOSES];
 
 /// The original signed part of each certificate, by that of its copy.
 type Originals = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -59,28 +64,37 @@ impl NormalizedChain {
     }
 }
 
-/// Returns the copy of a certificate, or `None` if it cannot be decoded.
+/// Returns the copy of a certificate, or `None` if it cannot be decoded. All other fields keep their
+/// bytes.
 fn normalize(
     der: &[u8],
     dropped: &[ObjectIdentifier],
     originals: &mut Originals,
 ) -> Option<Vec<u8>> {
-    let original = Vec::<AnyRef>::from_der(der).ok()?.first()?.to_der().ok()?;
-    let mut copy = Certificate::from_der(der).ok()?;
-    let signed = &mut copy.tbs_certificate;
+    let [original, algorithm, signature] = <[AnyRef; 3]>::from_der(der).ok()?;
+    let mut fields: Vec<AnyRef> = original.decode_as().ok()?;
+    let mut extensions: Vec<Vec<AnyRef>> = Vec::new();
 
     // A certificate of version 1 with extensions is malformed. It keeps its version, and webpki
     // refuses it.
-    if signed.extensions.is_none() {
-        signed.version = Version::V3;
+    if let Some(field) = fields.pop_if(|field| field.tag() == EXTENSIONS) {
+        extensions = Vec::from_der(field.value()).ok()?;
+    } else {
+        fields.retain(|field| field.tag() != VERSION);
+        fields.insert(0, AnyRef::new(VERSION, VERSION_3).ok()?);
     }
 
-    let mut extensions = signed.extensions.take().unwrap_or_default();
-    extensions.retain(|extension| !dropped.contains(&extension.extn_id));
-    signed.extensions = Some(extensions).filter(|all| !all.is_empty());
+    // An extension begins with its identifier.
+    extensions.retain(|extension| !dropped.iter().any(|id| extension.starts_with(&[id.into()])));
+    let kept = extensions.to_der().ok()?;
+    if !extensions.is_empty() {
+        fields.push(AnyRef::new(EXTENSIONS, &kept).ok()?);
+    }
 
-    originals.insert(signed.to_der().ok()?, original);
-    copy.to_der().ok()
+    let signed = fields.to_der().ok()?;
+    let copy = [AnyRef::from_der(&signed).ok()?, algorithm, signature].to_der().ok()?;
+    originals.insert(signed, original.to_der().ok()?);
+    Some(copy)
 }
 
 #[derive(Debug)]
