@@ -22,6 +22,7 @@ mod files;
 pub mod lanes;
 mod locks;
 pub mod log_dirs;
+mod migrate;
 pub mod ops;
 mod options;
 pub mod placement;

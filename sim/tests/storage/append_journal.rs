@@ -54,10 +54,6 @@ fn journals(disk: &SimDisk) -> usize {
     JOURNAL.iter().filter(|file| disk.contents(file).is_some()).count()
 }
 
-fn version(disk: &SimDisk) -> Option<u8> {
-    Some(disk.contents("recovery-point")?[7])
-}
-
 #[test]
 fn journaled_appends_survive_a_power_loss_though_no_segment_was_synced() {
     let disk = SimDisk::new(1);
@@ -70,31 +66,13 @@ fn journaled_appends_survive_a_power_loss_though_no_segment_was_synced() {
 }
 
 #[test]
-fn older_releases_open_the_directory_only_after_an_orderly_stop() {
+fn orderly_stop_removes_the_journal() {
     let disk = SimDisk::new(2);
     let mut store = journaled(&disk);
-    assert_eq!(version(&disk), Some(4), "they would miss the journal");
+    assert_eq!(journals(&disk), 1);
+
     run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
-    assert_eq!((version(&disk), journals(&disk)), (Some(1), 0));
-}
-
-#[test]
-fn journal_of_an_older_release_is_replayed() {
-    for older in [2, 3] {
-        let disk = SimDisk::new(2);
-        let store = journaled(&disk);
-
-        // The versions differ in nothing but their number, which the checksum at 16..20 covers.
-        let mut point = disk.contents("recovery-point").expect("it is there").to_vec();
-        point[7] = older;
-        point[16..20].fill(0);
-        let checksum = quipu_protocol::record::batch::crc32c(&point);
-        point[16..20].copy_from_slice(&checksum.to_be_bytes());
-
-        let file = disk.open("recovery-point").expect("it is there");
-        disk.write_at(&file, 0, &[point.into()]).and_then(|()| disk.sync(&[file], &[])).unwrap();
-        assert_eq!(ends_after_power_loss(&disk, store).1, [2, 2, 2]);
-    }
+    assert_eq!(journals(&disk), 0);
 }
 
 #[test]

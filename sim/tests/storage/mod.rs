@@ -14,6 +14,7 @@ mod lanes;
 mod log_dirs;
 mod lookups;
 mod many_logs;
+mod migrate;
 mod outdated;
 mod overlapping_rounds;
 mod power_loss;

@@ -322,7 +322,7 @@ fn frames_after_a_damaged_one_are_kept_beside_their_segment() {
 
     // The magic of the second frame with a record.
     let journal = disk.contents("append-journal-1").unwrap();
-    let frame = memchr::memmem::find_iter(&journal, b"QPFR").nth(3).unwrap();
+    let frame = memchr::memmem::find_iter(&journal, b"QPFR").nth(2).unwrap();
     disk.flip("append-journal-1", frame as u64, 0);
     lose_unsynced_records(&disk);
 

@@ -22,10 +22,17 @@ use crate::cluster::registered_broker::{DirectoryId, Holder, Registration, lacks
 use crate::cluster::remote::catalog::RemoteCatalog;
 use crate::cluster::safeguards::Safeguards;
 
+// A log may begin at any level, and every release must derive the same image from it. So a rule
+// applies only to the records after its level was reached.
+/// The level from which on the image has the runs of brokers and the holders of partitions.
+const RUNS_LEVEL: FeatureLevel = FeatureLevel(2);
+/// The level from which on deleted topics and changed partitions are noted in the [`Safeguards`].
+const SAFEGUARDS_LEVEL: FeatureLevel = FeatureLevel(14);
+
 /// Configs that were set, by name.
 pub type Configs = BTreeMap<String, String>;
 
-/// The state that results from the metadata log.
+/// The state that results from the metadata log. The order of its fields is that of a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetadataImage {
     pub(super) topics: BTreeMap<TopicId, Topic>,
@@ -42,8 +49,6 @@ pub struct MetadataImage {
     /// The leader epoch in which a partition last had a leader that may have lacked committed
     /// records.
     pub(super) unclean: BTreeMap<LogId, LeaderEpoch>,
-    // The fields below are recorded from feature level 2 on. Snapshots of level 1 end before them,
-    // see `snapshot.rs`.
     pub(super) level: FeatureLevel,
     /// The voters that an operator has removed.
     pub(super) removed_voters: BTreeSet<BrokerId>,
@@ -52,29 +57,14 @@ pub struct MetadataImage {
     pub(super) holders: BTreeMap<LogId, Holder>,
     /// The newest mark that each broker has written to its data directory since it registered.
     pub(super) marks: BTreeMap<BrokerId, u64>,
-    /// Only snapshots of format 5 have it, after the other fields.
-    #[serde(skip)]
     pub(super) security: SecurityState,
-    /// The same holds for these.
-    #[serde(skip)]
     pub(super) group_configs: Arc<GroupOverrides>,
-    /// Only snapshots of format 6 have them.
-    #[serde(skip)]
     pub(super) compaction_watermarks: BTreeMap<LogId, Offset>,
-    /// Only snapshots of format 7 have them.
-    #[serde(skip)]
     pub(super) client_metrics: Arc<SubscriptionConfigs>,
-    /// Only snapshots of format 8 have it.
-    #[serde(skip)]
     pub(super) balancer: BalancerState,
-    /// The voters that an operator has added. The same holds for them.
-    #[serde(skip)]
+    /// The voters that an operator has added.
     pub(super) added_voters: BTreeSet<BrokerId>,
-    /// Only snapshots of format 9 have it.
-    #[serde(skip)]
     pub(super) remote: RemoteCatalog,
-    /// Only snapshots of format 10 have them.
-    #[serde(skip)]
     pub(super) safeguards: Safeguards,
 }
 
@@ -185,7 +175,7 @@ impl MetadataImage {
 
     fn topic_deleted(&mut self, id: TopicId) {
         if let Some(topic) = self.topics.remove(&id) {
-            if self.level >= FeatureLevel::SAFEGUARDS {
+            if self.level >= SAFEGUARDS_LEVEL {
                 self.safeguards.topic_deleted(id);
             }
             self.names.remove(&topic.name);
@@ -221,10 +211,10 @@ impl MetadataImage {
             self.compaction_watermarks.entry(log).and_modify(|below| *below = Offset(0));
         }
 
-        if self.level >= FeatureLevel::RUNS {
+        if self.level >= RUNS_LEVEL {
             self.keep_holder(log, &before, &after);
         }
-        if self.level >= FeatureLevel::SAFEGUARDS {
+        if self.level >= SAFEGUARDS_LEVEL {
             self.safeguards.partition_changed(log, &after);
             if unclean {
                 self.may_have_lost_records(log);
@@ -411,7 +401,7 @@ impl MetadataImage {
 
     /// Returns whether a run of a broker started from an out-of-date copy of its data directory:
     /// another run with the same directory is registered, and the `runs` that this directory lists
-    /// lack its newest mark. Brokers that support only level 1 do not send their runs.
+    /// lack its newest mark. A run that has registered at level 1 is in no such list.
     pub fn is_older_copy(
         &self,
         broker: BrokerId,
@@ -420,7 +410,7 @@ impl MetadataImage {
         runs: &[u64],
     ) -> bool {
         let known = self.brokers.get(&broker).filter(|r| r.directory == Some(directory));
-        self.level >= FeatureLevel::RUNS
+        self.level >= RUNS_LEVEL
             && known.is_some_and(|r| r.incarnation != incarnation)
             && self.newest_mark(broker).is_some_and(|mark| lacks_mark(runs, mark))
     }
@@ -522,7 +512,7 @@ mod tests {
         };
 
         let mut image = MetadataImage::default();
-        image.apply(&MetadataRecord::FeatureLevelRaised { level: FeatureLevel::RUNS });
+        image.apply(&MetadataRecord::FeatureLevelRaised { level: RUNS_LEVEL });
         image.apply(&registered(5));
         assert!(!image.is_older_copy(broker, directory, 6, &[5, 6]));
         image.apply(&MetadataRecord::DirectoryMarked { broker, incarnation: 4, mark: 8 });

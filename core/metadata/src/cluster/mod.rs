@@ -22,6 +22,7 @@ pub mod last_holders;
 pub mod leader_selection;
 pub mod liveness;
 pub mod log_comparison;
+mod migrate;
 pub mod partition;
 pub mod partition_memory;
 pub mod placement;

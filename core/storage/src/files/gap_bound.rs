@@ -2,8 +2,8 @@
 //! gap. No checksum covers a base offset, so recovery could not tell a raised one from a gap
 //! without it.
 //!
-//! The bound is the name of an empty file, `<offset>.gaps.tmp`. Older releases append gaps without
-//! moving it, and the suffix makes them remove the file when they start.
+//! The bound is the name of an empty file, `<offset>.gaps.tmp`. Despite its suffix, the file is not
+//! temporary.
 
 use quipu_protocol::ids::Offset;
 

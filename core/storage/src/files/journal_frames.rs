@@ -4,14 +4,12 @@ use bytes::Bytes;
 use quipu_protocol::ids::{LogId, Offset};
 use serde::{Deserialize, Serialize};
 
-use crate::error::ChecksumError;
 use crate::files::checksummed_file::{self, FRAME_BYTES};
+use crate::migrate;
 use crate::segment::file_cache::SegmentKey;
 
 /// The version of the journal's frames.
 const VERSION: u32 = 2;
-/// The version whose heads name no synced parts.
-const FIRST_VERSION: u32 = 1;
 
 /// The most bytes of a [`WriteLocation`], and of the rest of a head: a topic id and four varints.
 const HEAD_BYTES_A_WRITE: usize = 16 + 5 + 3 * 10;
@@ -97,15 +95,9 @@ pub(crate) fn encode(generation: u64, writes: &[SegmentWrite], synced: &[SyncedP
     Bytes::from(frame)
 }
 
-/// Returns what a file begins with: frames without writes, which hide those of earlier generations.
-///
-/// The second has version 1. An older release that is started with `--rescan` takes it for a frame
-/// after a damaged one, so it keeps the file and reports it.
+/// Returns what a file begins with: a frame without writes, which hides those of earlier generations.
 pub(crate) fn beginning(generation: u64) -> Bytes {
-    let no_writes: &[WriteLocation] = &[];
-    let head = postcard::to_stdvec(&(generation, no_writes)).expect("plain values always encode");
-
-    [encode(generation, &[], &[]), checksummed_file::seal(FIRST_VERSION, &head)].concat().into()
+    encode(generation, &[], &[])
 }
 
 /// Returns whether bytes begin like a frame, which may be invalid.
@@ -127,27 +119,13 @@ pub(crate) fn guess(journal: &Bytes) -> Option<(Head, Bytes)> {
 pub(crate) fn decode(journal: &Bytes) -> Option<(Head, Bytes, Bytes)> {
     let length = checksummed_file::length(journal)?;
     let end = FRAME_BYTES.checked_add(length).filter(|end| *end <= journal.len())?;
-    let (head, bytes) = split_head(&journal.slice(..end))?;
+    let frame = migrate::journal_frame(journal.slice(..end));
 
-    (head.written_bytes()? == bytes.len() as u64).then(|| (head, bytes, journal.slice(end..)))
-}
+    let contents = checksummed_file::unseal(VERSION, &frame).ok()?;
+    let (head, bytes): (Head, &[u8]) = postcard::take_from_bytes(&contents).ok()?;
+    let is_whole = head.written_bytes()? == bytes.len() as u64;
 
-/// Returns the head of a valid frame of any version, and the bytes after it.
-fn split_head(frame: &Bytes) -> Option<(Head, Bytes)> {
-    match checksummed_file::unseal(VERSION, frame) {
-        Ok(contents) => {
-            let (head, rest) = postcard::take_from_bytes(&contents).ok()?;
-
-            Some((head, contents.slice_ref(rest)))
-        }
-        Err(ChecksumError::OtherVersion { found: FIRST_VERSION, .. }) => {
-            let contents = frame.slice(FRAME_BYTES..);
-            let ((generation, writes), rest) = postcard::take_from_bytes(&contents).ok()?;
-
-            Some((Head { generation, writes, synced: Vec::new() }, contents.slice_ref(rest)))
-        }
-        Err(_) => None,
-    }
+    is_whole.then(|| (head, contents.slice_ref(bytes), journal.slice(end..)))
 }
 
 #[cfg(test)]

@@ -57,29 +57,23 @@ const TOPIC_CHARS: usize = 200;
 /// The length of a topic id as text.
 const ID_CHARS: usize = 22;
 
-/// Returns the numbers of the two files of an append journal, which count from zero. Only older
-/// releases write the second. If one of them is started with `--rescan` after a crash, it keeps one
-/// file of each journal, so each file of a lane is the first of a journal.
-pub(crate) fn journal_files(journal: u32) -> [u64; 2] {
-    [1, 2].map(|file| 2 * u64::from(journal) + file)
-}
-
 /// Returns the name of the journal's file with this number.
 pub(crate) fn journal_file(number: u64) -> String {
     format!("{JOURNAL}{number}")
 }
 
-/// Returns the append journal that a file belongs to.
-pub(crate) fn parse_journal_file(name: &str) -> Option<u32> {
-    let number: u32 = name.strip_prefix(JOURNAL)?.parse().ok()?;
-    Some(number.checked_sub(1)? / 2)
+/// Returns the number of a file of the journal.
+pub(crate) fn parse_journal_file(name: &str) -> Option<u64> {
+    let number = name.strip_prefix(JOURNAL)?.parse().ok()?;
+
+    (number > 0).then_some(number)
 }
 
-/// Returns the name under which a start keeps a damaged file of an append journal.
-pub(crate) fn damaged_journal(journal: u32) -> String {
-    match journal {
+/// Returns the name under which a start keeps the journal's file with this number.
+pub(crate) fn damaged_journal(number: u64) -> String {
+    match (number - 1) / 2 {
         0 => "append-journal.damaged".to_string(),
-        _ => format!("append-journal.{journal}.damaged"),
+        index => format!("append-journal.{index}.damaged"),
     }
 }
 

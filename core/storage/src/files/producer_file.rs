@@ -1,7 +1,4 @@
 //! The snapshots of a log's producers: a table, and behind it their transactions, if there are any.
-//!
-//! The format is older than transactions. Versions without them read the table, and ignore what
-//! follows it.
 
 use quipu_protocol::producer_state::ProducerTable;
 
@@ -52,9 +49,9 @@ mod tests {
 
     use super::*;
 
-    /// A snapshot without transactions, as versions wrote it that did not know them: producer 7
-    /// with one batch of epoch 3, sequences 5 to 6, offsets 0 to 1, and timestamp 9, appended at 9.
-    const BEFORE: [u8; 10] = [1, 14, 1, 6, 10, 12, 0, 2, 18, 18];
+    /// A snapshot without transactions: producer 7 with one batch of epoch 3, sequences 5 to 6,
+    /// offsets 0 to 1, and timestamp 9, appended at 9.
+    const TABLE: [u8; 10] = [1, 14, 1, 6, 10, 12, 0, 2, 18, 18];
 
     fn batch(sequence: i32, transactional: bool) -> Batch {
         let mut builder = BatchBuilder::new().producer(ProducerId(7), 3, sequence);
@@ -66,15 +63,15 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_without_transactions_has_the_old_format() {
+    fn snapshot_without_transactions_has_these_bytes() {
         let mut table = ProducerTable::default();
         table.append(batch(5, false).header(), Timestamp(9));
-        assert_eq!(encode(&table), BEFORE);
-        assert_eq!(decode(&BEFORE), Some(table));
+        assert_eq!(encode(&table), TABLE);
+        assert_eq!(decode(&TABLE), Some(table));
     }
 
     #[test]
-    fn snapshot_with_transactions_reads_back_and_older_versions_read_its_table() {
+    fn transactions_follow_the_table() {
         let mut table = ProducerTable::default();
         let marker = Marker {
             producer_id: ProducerId(8),
@@ -87,7 +84,7 @@ mod tests {
         table.end_transaction(&marker, Offset(1), Timestamp(4));
         table.append(batch(5, true).header(), Timestamp(9));
         let contents = encode(&table);
-        assert_eq!(contents[..BEFORE.len()], BEFORE);
+        assert_eq!(contents[..TABLE.len()], TABLE);
         assert_eq!(decode(&contents), Some(table));
         assert_eq!(decode(&contents[..contents.len() - 1]), None);
     }

@@ -13,15 +13,12 @@ use crate::error::StorageError;
 use crate::error::{RecoveryPointError, Refusal};
 use crate::files::checksummed_file::{self, Durability};
 use crate::files::names;
+use crate::migrate;
 use crate::ops::{EpochStart, SegmentSpan};
 use crate::segment::index::IndexSum;
 
-/// The version of the file after an orderly stop. Every release reads it.
-const STOPPED: u32 = 1;
-/// The version while a broker runs, with the same contents. Older releases refuse it, because they
-/// would lose appends that are only in the journal: version 2 knows one journal, and version 3 one
-/// for each lane.
-const RUNNING: u32 = 4;
+/// The version of the file.
+const VERSION: u32 = 4;
 
 /// The contents of the recovery point file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +32,7 @@ pub(crate) struct RecoveryPoint {
     pub(crate) logs: Vec<LogPoint>,
 }
 
-/// How a run ended. The first two variants were a boolean flag in older versions of the file.
+/// How a run ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Ending {
     /// The broker crashed or is still running. Everything that it reported as stored was synced.
@@ -72,11 +69,10 @@ pub(crate) struct LogPoint {
     /// The newest snapshot.
     pub(crate) snapshot: Option<(Offset, LeaderEpoch)>,
     /// The base offsets of the segments with markers of aborted transactions. All logs that have
-    /// any follow the other contents of the file, because the format is older than transactions.
+    /// any follow the other contents of the file.
     #[serde(skip)]
     pub(crate) aborted: BTreeSet<Offset>,
-    /// What compaction has done. All logs that it has changed follow behind that, for the same
-    /// reason.
+    /// What compaction has done. All logs that it has changed follow behind that.
     #[serde(skip)]
     pub(crate) compaction: CompactionPoint,
 }
@@ -136,12 +132,12 @@ pub(crate) fn reopen_in_place<D: Disk>(disk: &D, ending: Ending) -> Result<(), S
     Ok(disk.sync(&[file], &[])?)
 }
 
-/// Reads the recovery point, or returns `None` if there is none.
+/// Reads the recovery point at a start, or returns `None` if there is none.
 pub(crate) fn load<D: Disk>(disk: &D) -> Result<Option<RecoveryPoint>, StorageError> {
     let Some(file) = checksummed_file::read_whole(disk, names::RECOVERY_POINT)? else {
         return Ok(None);
     };
-    Ok(Some(parse(&file).map_err(Refusal::RecoveryPoint)?))
+    Ok(Some(parse(&migrate::recovery_point(file)).map_err(Refusal::RecoveryPoint)?))
 }
 
 /// Returns the file with the logs of all `parts`.
@@ -165,6 +161,8 @@ pub(crate) fn encode(parts: &[&RecoveryPoint], removals: u64) -> Bytes {
     let compactions: BTreeMap<LogId, &CompactionPoint> =
         logs.map(|log| (log.log, &log.compaction)).collect();
 
+    // Empty maps must stay out: `reopen_in_place` relies on the same values having the same bytes in
+    // every release.
     if !aborted.is_empty() || !compactions.is_empty() {
         contents.extend(postcard::to_stdvec(&aborted).expect("plain values always encode"));
     }
@@ -173,16 +171,11 @@ pub(crate) fn encode(parts: &[&RecoveryPoint], removals: u64) -> Bytes {
         contents.extend(postcard::to_stdvec(&compactions).expect("plain values always encode"));
     }
 
-    let version = if ending == Ending::InOrder { STOPPED } else { RUNNING };
-    checksummed_file::seal(version, &contents)
+    checksummed_file::seal(VERSION, &contents)
 }
 
 fn parse(file: &Bytes) -> Result<RecoveryPoint, RecoveryPointError> {
-    let contents = checksummed_file::unseal(STOPPED, file).or_else(|why| {
-        let running = |version| checksummed_file::unseal(version, file).ok();
-        (STOPPED + 1..=RUNNING).find_map(running).ok_or(why)
-    })?;
-
+    let contents = checksummed_file::unseal(VERSION, file)?;
     let (mut point, rest): (RecoveryPoint, &[u8]) =
         postcard::take_from_bytes(&contents).map_err(RecoveryPointError::Undecodable)?;
     if rest.is_empty() {

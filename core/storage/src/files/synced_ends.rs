@@ -226,8 +226,8 @@ impl<D: Disk> SyncedEnds<D> {
         Ok(self.file.clone())
     }
 
-    /// Removes the file when the last lane stops in order, unless it shows a loss: older releases
-    /// would not keep it up to date. The caller syncs the directory.
+    /// Removes the file when the last lane stops in order, unless it shows a loss: the recovery
+    /// point then has all ends. The caller syncs the directory.
     pub(crate) fn lane_stops(&mut self, lane: LaneId) -> DiskResult<()> {
         self.running.remove(&lane);
         if self.running.is_empty() && self.lost.is_empty() { self.remove() } else { Ok(()) }

@@ -44,7 +44,7 @@ struct Survey {
 }
 
 /// Copies what recovery is about to truncate from a log that ends at `end`, durably. Returns `None`
-/// if there are only zeros, as older releases left them. On a full disk, the bytes are not kept.
+/// if there are only zeros. On a full disk, the bytes are not kept.
 /// Without a `known_kind`, the kind is guessed from the bytes.
 pub(crate) fn keep<D: Disk>(
     disk: &D,

@@ -17,12 +17,12 @@ use crate::recovery::{doubtful_appends, overwritten_batches};
 /// The journals whose appends are in their segments.
 #[derive(Default)]
 pub(crate) struct Replayed {
-    /// Their files, each with the number of its journal.
-    files: Vec<(u32, String)>,
+    /// The numbers of their files.
+    files: BTreeSet<u64>,
     /// Whether they may have the only copy of some appends, which could not be set aside.
     has_only_copy: bool,
     /// The files with synced frames that could not be replayed.
-    damaged: BTreeSet<String>,
+    damaged: BTreeSet<u64>,
     /// The logs whose files had been [moved](was_moved), which the replay's writes have hidden.
     pub(crate) moved: BTreeSet<LogId>,
 }
@@ -40,34 +40,35 @@ impl Replayed {
         }
 
         let mut kept = BTreeSet::new();
-        for (journal, file) in &self.files {
-            let name = names::damaged_journal(*journal);
-            let is_damaged = self.damaged.contains(file);
+        for number in &self.files {
+            let file = names::journal_file(*number);
+            let name = names::damaged_journal(*number);
+            let is_damaged = self.damaged.contains(number);
 
             if is_damaged || self.has_only_copy {
-                kept::rename(disk, file, &name)?;
+                kept::rename(disk, &file, &name)?;
             }
             kept.extend(is_damaged.then_some(name));
-            checksummed_file::remove_if_there(disk, file)?;
+            checksummed_file::remove_if_there(disk, &file)?;
         }
         disk.sync(&[], &[""])?;
         Ok(self.has_damage().then(|| Vec::from_iter(kept).join(" and ")))
     }
 }
 
-/// Writes what these journals have to the segments again, durably. `dirs` are the directories of
-/// the logs. Segments that no longer exist were trimmed or removed.
+/// Writes what the files with these numbers have to the segments again, durably. `dirs` are the
+/// directories of the logs. Segments that no longer exist were trimmed or removed.
 ///
 /// The order of the files does not matter: each append has its place, and no two have the same.
 pub(crate) fn replay<D: Disk>(
     disk: &D,
-    journals: &BTreeSet<u32>,
+    numbers: &BTreeSet<u64>,
     dirs: &BTreeMap<LogId, String>,
     holes: Holes,
     at_once: usize,
 ) -> DiskResult<Replayed> {
     let mut replayed = Replayed::default();
-    if journals.is_empty() {
+    if numbers.is_empty() {
         return Ok(replayed);
     }
 
@@ -82,17 +83,15 @@ pub(crate) fn replay<D: Disk>(
     };
     let mut surveys = BTreeMap::new();
 
-    for &journal in journals {
-        for number in names::journal_files(journal) {
-            let name = names::journal_file(number);
-            let Some(file) = checksummed_file::read_whole(disk, &name)? else { continue };
-            let (appends, survey) = journal_reader::read(&file);
+    for &number in numbers {
+        let name = names::journal_file(number);
+        let Some(file) = checksummed_file::read_whole(disk, &name)? else { continue };
+        let (appends, survey) = journal_reader::read(&file);
 
-            replay.add_file(appends)?;
-            replayed.has_only_copy |= survey.has_unplaced_appends;
-            surveys.insert(number, survey);
-            replayed.files.push((journal, name));
-        }
+        replay.add_file(appends)?;
+        replayed.has_only_copy |= survey.has_unplaced_appends;
+        surveys.insert(number, survey);
+        replayed.files.insert(number);
     }
 
     // The doubtful appends come last, so that they take no room from the segments.
@@ -102,11 +101,11 @@ pub(crate) fn replay<D: Disk>(
     replayed.has_only_copy |= !replay.keep_doubtful()?;
 
     let damaged = surveys.iter().filter(|(number, it)| it.is_damaged(**number, surveys.values()));
-    replayed.damaged = damaged.map(|(number, _)| names::journal_file(*number)).collect();
+    replayed.damaged = damaged.map(|(number, _)| *number).collect();
 
     if replayed.damaged.is_empty() && replay.holes.lacks_durable_append() {
         // No frame shows which file has lost it, so all are kept.
-        replayed.damaged = replayed.files.iter().map(|(_, name)| name.clone()).collect();
+        replayed.damaged.clone_from(&replayed.files);
     }
     replayed.moved = replay.moved;
     Ok(replayed)

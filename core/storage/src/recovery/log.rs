@@ -16,12 +16,13 @@ use crate::files::moved::looks_moved;
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::LogPoint;
 use crate::files::{epoch_file, gap_bound, kept, truncated_tails};
+use crate::migrate;
 use crate::ops::{RecoveredLog, TailKind};
 use crate::recovery::compaction::finish_compaction;
 use crate::recovery::error::RecoveryError;
 use crate::recovery::log_files::{
     FoundLog, LogFiles, check_last_batch, check_lengths, drop_trimmed, list_files, newest_snapshot,
-    standing, truncate_preallocated,
+    standing,
 };
 use crate::recovery::moved_files::check_moved_segments;
 use crate::recovery::producers::recover_producers;
@@ -80,7 +81,8 @@ pub(crate) fn recover_log<D: Disk>(
 
     finish_compaction(&store.shared.disk, &dir, found.point.as_ref(), &mut files, &mut own)?;
     if let Some(point) = &found.point {
-        truncate_preallocated(&store.shared.disk, &dir, point, &mut files)?;
+        let spans = standing(point, &files);
+        migrate::truncate_preallocated(&store.shared.disk, &dir, &spans, &mut files.segments)?;
     }
     if let Some((salvage, first)) = found.salvage.as_ref().zip(files.segments.keys().next()) {
         let expected = found
@@ -280,8 +282,8 @@ fn finish_restart<D: Disk>(
     Ok(RecoveredLog { snapshot, ..recovered })
 }
 
-/// Returns the gap bound of a log that ends at `end`. A compacted log of an older release gets one,
-/// unless the disk is full.
+/// Returns the gap bound of a log that ends at `end`. A compacted log without one gets one, unless
+/// the disk is full.
 fn recover_gap_bound<D: Disk>(
     store: &mut Store<D>,
     dir: &str,

@@ -40,8 +40,8 @@ struct Root {
     aside: Vec<(LogId, u64)>,
     /// The logs that were being copied anew.
     outdated: Vec<OutdatedDir>,
-    /// The append journals that have files.
-    journals: BTreeSet<u32>,
+    /// The numbers of the append journals' files.
+    journals: BTreeSet<u64>,
     /// The names under which records are set aside, or may be by this start.
     kept: BTreeSet<String>,
 }

@@ -8,19 +8,15 @@ use quipu_protocol::record::Batch;
 use quipu_protocol::record::batch::HEADER_BYTES;
 use quipu_protocol::time::Timestamp;
 
-use crate::disk::{Disk, DiskResult};
+use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::error::{BatchDefect, LogDamage};
 use crate::files::names::{self, FileKind, Named, RescanMarker};
 use crate::files::recovery_point::LogPoint;
-use crate::files::zeros::are_zeros;
 use crate::files::{kept, snapshot_file};
 use crate::ops::{SegmentSpan, TruncatedTail};
 use crate::recovery::error::RecoveryError;
 use crate::recovery::salvage::Salvage;
-
-/// The most zeros by which earlier releases have extended a segment file in advance.
-const MAX_PREALLOCATED: u64 = 1 << 20;
 
 /// A log that has a directory, an entry in the recovery point, or both.
 pub(crate) struct FoundLog {
@@ -64,7 +60,7 @@ pub(crate) struct LogFiles {
     /// The segments that are not part of the log, although nothing shows that this broker has
     /// trimmed or compacted them. An operator may have put them back.
     pub(crate) strays: Vec<Offset>,
-    /// The gap bound. A log that an older release has opened last has none.
+    /// The gap bound, if its file exists.
     pub(crate) gap_bound: Option<Offset>,
     /// The segments that compaction has written and that are not in their places, each with its
     /// number.
@@ -182,38 +178,6 @@ pub(crate) fn drop_trimmed(
 pub(crate) fn standing(point: &LogPoint, files: &LogFiles) -> Vec<SegmentSpan> {
     let spans = point.segments.iter().map(|s| s.span);
     spans.filter(|s| files.trimmed.last().is_none_or(|last| s.base > *last)).collect()
-}
-
-/// Truncates closed segments whose files end with zeros, as earlier releases could leave them.
-///
-/// The truncation at the end of a segment may never have become durable. If the process dies
-/// between the truncation and its sync, the next start still finds the short file, and only a power
-/// loss brings the old length back.
-pub(crate) fn truncate_preallocated<D: Disk>(
-    disk: &D,
-    dir: &str,
-    point: &LogPoint,
-    files: &mut LogFiles,
-) -> DiskResult<()> {
-    let spans = standing(point, files);
-    let sealed = spans.split_last().map_or(&[][..], |(_, sealed)| sealed);
-    for span in sealed {
-        let Some(bytes) = files.segments.get_mut(&span.base) else { continue };
-        if *bytes <= span.bytes || *bytes - span.bytes > MAX_PREALLOCATED {
-            continue;
-        }
-
-        let file = disk.open(&names::file(dir, span.base, FileKind::Log))?;
-        let beyond = (*bytes - span.bytes) as usize;
-        let rest = disk.read_at(&file, span.bytes, beyond)?;
-
-        if rest.len() == beyond && are_zeros(&rest) {
-            disk.set_len(&file, span.bytes)?;
-            *bytes = span.bytes;
-        }
-    }
-
-    Ok(())
 }
 
 /// Compares the files with the recovery point.

@@ -10,9 +10,9 @@ use crate::disk::{Disk, DiskResult};
 use crate::files::names;
 use crate::ops::SegmentSpan;
 
-/// Returns the last write times of the segments without timestamps, by base offset. If recovery
-/// truncates the zeros with which a segment file was extended, that counts as a write. This happens
-/// only to segments that were written within a minute before a crash.
+/// Returns the last write times of the segments without timestamps, by base offset. A truncation by
+/// recovery counts as a write. It happens only to segments that were written within a minute before
+/// a crash.
 pub(crate) fn written<D: Disk>(
     disk: &D,
     dir: &str,

@@ -15,13 +15,13 @@ use quipu_protocol::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::files::checksummed_file::{length, seal, unseal};
+use crate::migrate;
 use crate::remote::keys::Owner;
 use crate::remote::segment::{RemoteSegment, SegmentId, SegmentName};
 use crate::remote::store::{ObjectRange, ObjectStore, RemoteError, RemoteResult};
 
-/// The version of an index, and that of one with [`ObjectIndex::early_uploads`] after its other fields.
-const VERSION: u32 = 1;
-const WITH_EARLY_UPLOADS: u32 = 2;
+/// The version of an index.
+const VERSION: u32 = 2;
 /// The most requests that are sent together.
 const REQUESTS_AT_ONCE: usize = 32;
 /// Segments of a shared object are read with one request if no more bytes than these lie between.
@@ -53,7 +53,6 @@ pub struct ObjectIndex {
     pub has_transactions: bool,
     /// The offsets that have timestamps from after their first upload, with the time of that upload.
     /// Only a segment that has replaced others has them.
-    #[serde(skip)]
     pub early_uploads: Vec<(Range<Offset>, Timestamp)>,
 }
 
@@ -125,25 +124,14 @@ impl ObjectIndex {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let (version, contents) = match self.early_uploads.is_empty() {
-            true => (VERSION, postcard::to_stdvec(self)),
-            false => (WITH_EARLY_UPLOADS, postcard::to_stdvec(&(self, &self.early_uploads))),
-        };
-
-        seal(version, &contents.expect("plain values always encode"))
+        seal(VERSION, &postcard::to_stdvec(self).expect("plain values always encode"))
     }
 
     pub(super) fn decode(bytes: &Bytes) -> Result<ObjectIndex, String> {
-        let decoded = match unseal(VERSION, bytes) {
-            Ok(contents) => postcard::from_bytes(&contents),
-            Err(why) => {
-                let contents = unseal(WITH_EARLY_UPLOADS, bytes).map_err(|_| why.to_string())?;
-                postcard::from_bytes(&contents)
-                    .map(|(index, early_uploads)| ObjectIndex { early_uploads, ..index })
-            }
-        };
+        let frame = migrate::object_index(bytes.clone());
+        let contents = unseal(VERSION, &frame).map_err(|why| why.to_string())?;
 
-        decoded.map_err(|why| why.to_string())
+        postcard::from_bytes(&contents).map_err(|why| why.to_string())
     }
 }
 
@@ -329,4 +317,39 @@ pub(crate) fn slice(bytes: &Bytes, range: Range<u64>) -> Bytes {
     let within = |position: u64| position.min(bytes.len() as u64) as usize;
 
     bytes.slice(within(range.start)..within(range.end))
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_protocol::ids::TopicId;
+
+    use super::*;
+
+    #[test]
+    fn versions_of_an_index_have_these_bytes() {
+        let block = BlockEntry {
+            end: Offset(4),
+            position: 0,
+            bytes: 70,
+            max_timestamp: Timestamp(5),
+            crc: 9,
+        };
+        let mut index = ObjectIndex {
+            of: (LogId { topic: TopicId([7; 16]), partition: 3 }, SegmentId::default()),
+            blocks: vec![block],
+            aborted: Vec::new(),
+            commits: Vec::new(),
+            has_transactions: true,
+            early_uploads: Vec::new(),
+        };
+        let fields = [&[7; 16][..], &[6], &[0; 5], &[1, 8, 0, 70, 10, 9], &[0, 0, 1]].concat();
+
+        assert_eq!(ObjectIndex::decode(&seal(1, &fields)).as_ref(), Ok(&index));
+        assert_eq!(index.encode(), seal(2, &[&fields[..], &[0]].concat()));
+
+        index.early_uploads.push((Offset(1)..Offset(2), Timestamp(3)));
+        let second = seal(2, &[&fields[..], &[1, 2, 4, 6]].concat());
+        assert_eq!(index.encode(), second);
+        assert_eq!(ObjectIndex::decode(&second), Ok(index));
+    }
 }

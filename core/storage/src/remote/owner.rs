@@ -4,12 +4,13 @@ use bytes::Bytes;
 use quipu_protocol::ids::{Offset, TopicId};
 use serde::{Deserialize, Serialize};
 
+use crate::migrate;
 use crate::remote::keys::{ManifestId, Named, OWNERS, Owner};
 use crate::remote::store::{ObjectStore, RemoteError, RemoteResult};
 
-/// The first line of an owner's object, without its version. The second line has the store id, and
-/// in version 2 a third one has the token of the take-over.
-const FORMAT: &str = "quipu remote storage";
+/// The first line of an owner's object. The second line has the store id, and the third the token of
+/// the take-over, which means nothing in the first generation.
+const FORMAT: &str = "quipu remote storage 2";
 /// The object with which conditional puts are tried.
 const PROBE: &str = "owners/probe";
 /// The most keys that one listing asks for. It is also the most take-overs of one prefix.
@@ -81,7 +82,7 @@ impl Claim {
                 let is_own = self.newest_manifest(store)?.is_some();
                 return refuse(if is_own { LACKS_OWNER } else { LACKS_OBJECTS });
             }
-            None => put_once(store, self.owner, format!("{FORMAT} 1\n{}\n", self.owner.id).into())?,
+            None => put_once(store, self.owner, encode(self.owner.id, 0))?,
         };
 
         if read(&own).is_none_or(|(id, _)| id != self.owner.id) {
@@ -142,7 +143,7 @@ pub fn take_over(store: &dyn ObjectStore, known: Owner, request: TakeOver) -> Re
         return refuse(TAKEN_OVER);
     }
 
-    let contents = Bytes::from(format!("{FORMAT} 2\n{}\n{}\n", owner.id, request.token));
+    let contents = encode(owner.id, request.token);
     match put_once(store, owner.successor(), contents.clone())? == contents {
         true => Ok(owner.successor()),
         false => refuse("another cluster has just taken the prefix over; use it, or try again"),
@@ -158,8 +159,10 @@ fn current_with_token(store: &dyn ObjectStore) -> RemoteResult<Option<(Owner, Op
 
     let key = Owner { id: TopicId::ZERO, generation }.key();
     match read(&store.get(&key, None)?) {
-        Some((id, token)) => Ok(Some((Owner { id, generation }, token))),
-        None => Err(RemoteError::damaged(&key, format!("it is no \"{FORMAT}\" of version 1 or 2"))),
+        Some((id, token)) => {
+            Ok(Some((Owner { id, generation }, (generation > 0).then_some(token))))
+        }
+        None => Err(RemoteError::damaged(&key, format!("it is no \"{FORMAT}\""))),
     }
 }
 
@@ -177,13 +180,16 @@ fn by_manifests(store: &dyn ObjectStore) -> RemoteResult<Option<Owner>> {
     Ok(store.list("", None, PAGE_KEYS)?.iter().filter_map(owner_of).max_by_key(|it| it.generation))
 }
 
-/// Returns the store id and the token in an owner's object.
-fn read(object: &[u8]) -> Option<(TopicId, Option<u64>)> {
-    let text = std::str::from_utf8(object).ok()?.strip_prefix(FORMAT)?;
+fn encode(id: TopicId, token: u64) -> Bytes {
+    format!("{FORMAT}\n{id}\n{token}\n").into()
+}
 
-    match text.split_whitespace().collect::<Vec<_>>()[..] {
-        ["1", id] => Some((TopicId::parse(id)?, None)),
-        ["2", id, token] => Some((TopicId::parse(id)?, Some(token.parse().ok()?))),
+/// Returns the store id and the token in an owner's object.
+fn read(object: &[u8]) -> Option<(TopicId, u64)> {
+    let text = migrate::owner(std::str::from_utf8(object).ok()?);
+
+    match text.strip_prefix(FORMAT)?.split_whitespace().collect::<Vec<_>>()[..] {
+        [id, token] => Some((TopicId::parse(id)?, token.parse().ok()?)),
         _ => None,
     }
 }
@@ -213,4 +219,23 @@ fn if_there(result: RemoteResult<Bytes>) -> RemoteResult<Option<Bytes>> {
 
 fn refuse<T>(why: &str) -> RemoteResult<T> {
     Err(RemoteError::NotOwner(why.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_of_an_owner_have_these_bytes() {
+        let id = TopicId([7; 16]);
+        let second = "quipu remote storage 2\nBwcHBwcHBwcHBwcHBwcHBw\n12\n";
+
+        assert_eq!(encode(id, 12), second);
+        assert_eq!(read(second.as_bytes()), Some((id, 12)));
+        assert_eq!(read(b"quipu remote storage 1\nBwcHBwcHBwcHBwcHBwcHBw\n"), Some((id, 0)));
+
+        for first_line in ["quipu remote storage 1", "quipu remote storage 3"] {
+            assert_eq!(read(second.replace(FORMAT, first_line).as_bytes()), None);
+        }
+    }
 }

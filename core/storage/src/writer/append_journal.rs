@@ -34,7 +34,6 @@ use quipu_protocol::record::Batch;
 use crate::disk::{Disk, DiskResult};
 use crate::files::checksummed_file::remove_if_there;
 use crate::files::journal_frames::{SegmentWrite, SyncedPart, most_frame_bytes};
-use crate::files::names;
 use crate::ops::StoreOp;
 use crate::options::StoreOptions;
 use crate::segment::file_cache::SegmentKey;
@@ -287,8 +286,7 @@ impl<F: Clone> AppendJournal<F> {
         Ok(())
     }
 
-    /// Removes the journal before an orderly stop, so that older releases can open the directory.
-    /// The caller syncs that.
+    /// Removes the journal before an orderly stop. The caller syncs that.
     pub(crate) fn remove<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<()> {
         assert!(self.halves().all(|half| half.segments.is_empty()), "its appends are synced");
         let removed = mem::replace(self, AppendJournal::new(self.lane));
@@ -299,9 +297,9 @@ impl<F: Clone> AppendJournal<F> {
 }
 
 impl<F: Clone> Half<F> {
-    fn new(journals: Range<u32>) -> Half<F> {
-        let numbers = journals.map(|journal| names::journal_files(journal)[0]);
-        let files = numbers.map(JournalFile::new).collect();
+    fn new(indexes: Range<u32>) -> Half<F> {
+        // Only odd numbers, so that each file has its own name when it is kept as damaged.
+        let files = indexes.map(|index| JournalFile::new(2 * u64::from(index) + 1)).collect();
 
         Half { files, bytes: 0, segments: BTreeSet::new() }
     }

@@ -129,11 +129,11 @@ impl<F: Clone> JournalFile<F> {
         let Some(file) = self.file.clone().filter(|_| self.has_appends) else { return Ok(None) };
 
         self.generation += 1;
-        let frames = beginning(self.generation);
-        self.end = frames.len() as u64;
+        let frame = beginning(self.generation);
+        self.end = frame.len() as u64;
         self.has_appends = false;
 
-        disk.write_at(&file, 0, &[frames])?;
+        disk.write_at(&file, 0, &[frame])?;
         Ok(Some(self.unsynced(file)))
     }
 

@@ -67,8 +67,7 @@ pub struct Store<D: Disk> {
     pub(crate) first_cleaned: u64,
     /// The file `log-dirs`, in the metadata's lane of a broker with several directories.
     pub(crate) placements: Option<PlacementFile>,
-    /// `None` if the directory was created by an older version, and the disk has been too full for
-    /// this file since.
+    /// `None` until the first vote if the file was missing, and in a lane without the metadata.
     pub(crate) election: Option<ElectionFile<D::File>>,
     /// The free and the total bytes of the volume.
     pub(crate) space: (u64, u64),

@@ -124,7 +124,6 @@ mod tests {
     use quipu_protocol::ids::Offset;
 
     use super::*;
-    use crate::cluster::features::FeatureLevel;
     use crate::cluster::image::MetadataImage;
     use crate::cluster::records::MetadataRecord;
     use crate::cluster::registered_broker::PeerAddress;
@@ -143,14 +142,10 @@ mod tests {
         };
 
         let mut image = MetadataImage::default();
-        image.apply(&MetadataRecord::FeatureLevelRaised { level: FeatureLevel::BALANCER });
-        assert_eq!(image.encode()[0], 4, "an upgrade alone changes no snapshot");
-
         image.apply(&registered(1));
         image.apply(&BalancerRecord::ExclusionSet(broker, Some(Exclusion::Draining)).into());
         image.apply(&MetadataRecord::VoterAllowed { broker: BrokerId(5) });
         image.apply(&MetadataRecord::BrokerUnregistered { broker, incarnation: 1 });
-        assert_eq!(image.encode()[0], 8);
 
         for (directory, is_cordoned) in [(1, true), (2, false)] {
             let mut restored = MetadataImage::decode(&image.encode()).unwrap();

@@ -132,15 +132,14 @@ fn watermarks_are_in_snapshots_until_the_topic_is_deleted() {
     partition
         .stage
         .fold([MetadataRecord::FeatureLevelRaised { level: FeatureLevel::COMPACTION_WATERMARKS }]);
-    let without = partition.stage.image.encode()[0];
 
     partition.report(&[1, 2, 3], 90);
     let snapshot = partition.stage.image.encode();
-    assert_ne!(snapshot[0], without);
+    assert!(!partition.stage.image.compaction_watermarks.is_empty());
     assert_eq!(MetadataImage::decode(&snapshot).as_ref(), Ok(&partition.stage.image));
 
     partition.stage.fold([MetadataRecord::TopicDeleted { id: partition.log.topic }]);
-    assert_eq!(partition.stage.image.encode()[0], without);
+    assert!(partition.stage.image.compaction_watermarks.is_empty());
 }
 
 #[test]

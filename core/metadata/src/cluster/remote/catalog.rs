@@ -37,7 +37,7 @@ pub struct RemoteCatalog {
     given_up: BTreeMap<TopicId, GivenUp>,
     /// How often that has happened.
     times_given_up: u64,
-    /// Only snapshots of format 10 have it.
+    /// The state of the whole store. A snapshot has it at its end.
     #[serde(skip)]
     pub store: StoreState,
 }

@@ -219,7 +219,7 @@ impl StoreState {
         }
     }
 
-    /// Notes a change of a remote log. Below feature level 14, snapshots have none of this state.
+    /// Notes a change of a remote log. Only changes after the first announcement count.
     pub(super) fn note_change(&mut self, at: Offset) {
         if self.announced.is_some() {
             self.changed_at = at;

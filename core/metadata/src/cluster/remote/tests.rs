@@ -193,8 +193,5 @@ fn take_over_keeps_later_objects_until_they_are_given_up() {
 
 #[test]
 fn snapshot_has_the_catalog() {
-    let bytes = tiered().encode();
-
-    assert_eq!(bytes[0], 9);
-    assert_eq!(MetadataImage::decode(&bytes), Ok(tiered()));
+    assert_eq!(MetadataImage::decode(&tiered().encode()), Ok(tiered()));
 }
