@@ -320,6 +320,7 @@ impl Node {
             }
             PeerEvent::Arriving(channel) => driver.drive([Input::Arriving { from, channel }]),
             PeerEvent::Absent => driver.drive([Input::Absent { broker: from }]),
+            PeerEvent::TooOld => driver.drive([Input::TooOld { broker: from }]),
             PeerEvent::Unlinked => driver.drive([Input::Unlinked { broker: from }]),
         };
 

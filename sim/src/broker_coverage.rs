@@ -143,6 +143,7 @@ impl BrokerCoverage {
             | Input::Greeted { .. }
             | Input::Peer { .. }
             | Input::Absent { .. }
+            | Input::TooOld { .. }
             | Input::Unlinked { .. }
             | Input::Arriving { .. } => {}
         }

@@ -7,7 +7,6 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cluster::clock_check::Clocks;
 use quipu_metadata::cluster::compaction_watermarks::CompactionReports;
 use quipu_metadata::cluster::elect_leaders::settle_eligible;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::image::{Configs, MetadataImage};
 use quipu_metadata::cluster::liveness::Liveness;
 use quipu_metadata::cluster::records::MetadataRecord;
@@ -20,7 +19,7 @@ use crate::balancer::state::Balancer;
 use crate::decide::decide;
 use crate::fence_requests::FenceRequests;
 use crate::log_comparisons::LogComparisons;
-use crate::{Active, ActiveController, NodeView, remote_logs, standalone};
+use crate::{Active, ActiveController, NodeView, feature_level, remote_logs, standalone};
 
 /// The first records of an epoch.
 pub struct Opening {
@@ -33,7 +32,7 @@ pub struct Opening {
 }
 
 impl ActiveController {
-    /// Takes over after this broker was elected. The first record says so, and opens the epoch.
+    /// Takes over after this broker was elected. The first batch says so, and opens the epoch.
     pub fn take_office(
         &mut self,
         metadata: &mut Metadata,
@@ -41,7 +40,7 @@ impl ActiveController {
         step: &mut StepContext,
         opening: Opening,
     ) {
-        let Opening { epoch, mut records, is_recovery } = opening;
+        let Opening { epoch, records: of_quorum, is_recovery } = opening;
         assert!(self.active.is_none(), "elected in epoch {epoch} without having resigned");
         self.epoch = epoch;
         self.has_granted_producer_ids = false;
@@ -50,6 +49,8 @@ impl ActiveController {
             return standalone::register(metadata, self, node, step);
         }
 
+        let mut records = feature_level::first_records(metadata, node);
+        records.extend(of_quorum);
         records.push(MetadataRecord::LeaderElected { leader: metadata.me(), epoch });
         if is_recovery || begins_on_copy(metadata, node) {
             records.push(MetadataRecord::restored_at(step.now.wall));
@@ -99,7 +100,6 @@ fn become_active(
         returning: BTreeMap::new(),
         offered_settings: BTreeMap::new(),
         extends_later: !metadata.draft().safeguards().regrowth.factors.is_empty(),
-        began_on_copy: begins_on_copy(metadata, node),
         awaits_voters_until: Some(step.now.mono.after_ms(session)),
         comparisons: LogComparisons::default(),
         intact: BTreeMap::new(),
@@ -108,28 +108,14 @@ fn become_active(
         compactions: CompactionReports::default(),
     });
 
-    note_copy(metadata, controller, step);
+    // A cluster that may be a copy must not write to the store of its original.
+    if begins_on_copy(metadata, node) {
+        remote_logs::decide_for_store(metadata, controller, step, StoreChange::Copied);
+    }
 
     // The previous controller may have had another `min.insync.replicas` in its file.
     let settled = settle_eligible(&controller.view(metadata));
     decide(metadata, controller, step, settled);
-}
-
-/// Keeps a cluster that may be a copy from writing to the store of its original, as soon as the feature
-/// level allows that.
-pub(crate) fn note_copy(
-    metadata: &mut Metadata,
-    controller: &mut ActiveController,
-    step: &mut StepContext,
-) {
-    if metadata.draft_has_feature(FeatureLevel::SAFEGUARDS)
-        && controller
-            .active
-            .as_mut()
-            .is_some_and(|active| std::mem::take(&mut active.began_on_copy))
-    {
-        remote_logs::decide_for_store(metadata, controller, step, StoreChange::Copied);
-    }
 }
 
 /// Returns the configs that decisions about this metadata are based on.

@@ -8,11 +8,11 @@ use quipu_base::config::{
     AlterOp, Unalterable, alter_broker, alter_topic, validate_overrides, validate_tiering_change,
 };
 use quipu_base::security::acl::{Operation, ResourceType};
+use quipu_base::topic_names;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::creation_limits::MAX_PARTITIONS;
 use quipu_metadata::cluster::elect_leaders::{elect_leaderless, settle_eligible};
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::image::Configs;
 use quipu_metadata::cluster::records::{ConfigOwner, MetadataRecord};
 use quipu_metadata::cluster::view::ControllerView;
@@ -161,7 +161,7 @@ fn decide_alterations(
         let current = metadata.draft().client_metrics().get(name);
         let kept =
             current.filter(|_| scope == AlterScope::NamedConfigs).cloned().unwrap_or_default();
-        return Ok(vec![config_subscriptions::alter(metadata, name, kept, &alterations?)?]);
+        return Ok(vec![config_subscriptions::alter(name, kept, &alterations?)?]);
     }
 
     let owner = controller.config_owner(metadata, metadata.draft(), kind, name)?;
@@ -180,7 +180,7 @@ fn decide_alterations(
     let mut after = if scope == AlterScope::AllConfigs { Configs::new() } else { before.clone() };
     for alteration in &alterations {
         alter(metadata, owner, &mut after, alteration)?;
-        check_store_config(metadata, owner, alteration.0, alteration.1)?;
+        check_store_config(owner, alteration.0, alteration.1)?;
     }
 
     match owner {
@@ -254,7 +254,6 @@ fn alter_group_configs(
     alterations: Vec<Alteration>,
     scope: AlterScope,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
-    metadata.check_consumer_groups()?;
     let all = metadata.draft().group_configs();
     if !(1..=MAX_ID_BYTES).contains(&group.len()) {
         let why = format!("A group with configs needs an id of 1 to {MAX_ID_BYTES} bytes.");
@@ -273,8 +272,11 @@ fn alter_group_configs(
                     .consumer
                     .check(name, value)
                     .map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
-                if name == DEAD_LETTER_TOPIC && !value.is_empty() {
-                    metadata.check_dead_letter_topic(&value)?;
+                if name == DEAD_LETTER_TOPIC
+                    && !value.is_empty()
+                    && let Some(why) = topic_names::refuse(&value)
+                {
+                    return Err((ErrorCode::INVALID_CONFIG, why));
                 }
                 configs.insert(name.into(), value)
             }
@@ -300,23 +302,16 @@ fn alter_group_configs(
     Ok(vec![MetadataRecord::GroupConfigured { group: group.into(), configs }])
 }
 
-/// Refuses to set a config of a store that no broker would check and use.
-fn check_store_config(
-    metadata: &Metadata,
-    owner: ConfigOwner,
-    name: &str,
-    op: AlterOp,
-) -> Result<(), ApiError> {
-    let is_upgrading = !metadata.draft_has_feature(FeatureLevel::DYNAMIC_STORES);
+/// Refuses to set a config of a store for all brokers, which none would check and use.
+fn check_store_config(owner: ConfigOwner, name: &str, op: AlterOp) -> Result<(), ApiError> {
+    if owner != ConfigOwner::Cluster || op == AlterOp::Delete || split_store_config(name).is_none()
+    {
+        return Ok(());
+    }
 
-    let why = match owner {
-        _ if op == AlterOp::Delete || split_store_config(name).is_none() => return Ok(()),
-        ConfigOwner::Cluster => "a store belongs to one broker: name its id",
-        _ if is_upgrading => "not all brokers support this yet: finish the upgrade first",
-        _ => return Ok(()),
-    };
-    Err((
-        ErrorCode::INVALID_REQUEST,
-        format!("Cannot update these configs dynamically: [{}]; {why}", quoted(name)),
-    ))
+    let why = format!(
+        "Cannot update these configs dynamically: [{}]; a store belongs to one broker: name its id",
+        quoted(name)
+    );
+    Err((ErrorCode::INVALID_REQUEST, why))
 }

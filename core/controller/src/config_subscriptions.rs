@@ -2,9 +2,7 @@
 
 use quipu_base::config::AlterOp;
 use quipu_base::config::client_metrics::{Subscription, SubscriptionError, alter_subscription};
-use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::image::Configs;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::wire::ErrorCode;
@@ -14,16 +12,10 @@ const MAX_NAME_BYTES: usize = 255;
 
 /// Applies alterations to `configs`, and returns the record that gives a subscription the result.
 pub(crate) fn alter(
-    metadata: &Metadata,
     name: &str,
     mut configs: Configs,
     alterations: &[(&str, AlterOp, Option<&str>)],
 ) -> Result<MetadataRecord, ApiError> {
-    if !metadata.draft_has_feature(FeatureLevel::CLIENT_METRICS) {
-        let why = "Not all brokers support client metrics yet; finish the upgrade first.";
-        return Err((ErrorCode::INVALID_REQUEST, why.into()));
-    }
-
     for (config, op, value) in alterations {
         alter_subscription(&mut configs, config, *op, *value).map_err(refusal)?;
     }

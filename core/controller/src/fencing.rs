@@ -15,7 +15,7 @@ use quipu_step::peer::message::FromController;
 use quipu_step::step_context::StepContext;
 
 use crate::decide::decide;
-use crate::{ActiveController, NodeView, feature_level, reported_settings};
+use crate::{ActiveController, NodeView, reported_settings};
 
 impl ActiveController {
     /// Returns the brokers that the active controller has not heard from for a while.
@@ -87,7 +87,6 @@ pub(crate) fn decide_registration(
     from: BrokerId,
     request: &broker_registration::RegistrationRequest,
 ) {
-    feature_level::set_first_feature_level(metadata, controller, node, step);
     let settings = match reported_settings::admit(metadata, controller, request) {
         Ok(record) => record,
         Err(why) => {

@@ -11,8 +11,8 @@ use quipu_step::step_context::StepContext;
 
 use crate::decide::{decide, is_registered_run};
 use crate::{
-    ActiveController, NodeView, activation, balancer, clock_checks, feature_level, fence_requests,
-    regrowth, replication_factor, security_changes, voter_upkeep,
+    ActiveController, NodeView, balancer, clock_checks, feature_level, fence_requests, regrowth,
+    replication_factor, security_changes, voter_upkeep,
 };
 
 pub(crate) fn heartbeat(
@@ -97,19 +97,19 @@ pub(crate) fn reported(
     if let Some(active) = controller.active.as_mut().filter(|_| is_registered) {
         active.clocks.reported(from, report.clock, step.now.mono);
         let Report { mark, clock, .. } = report;
-        let said = |(run, report): &(u64, Report)| (*run, report.supports, report.voters.clone());
+        let said = |(run, report): &(u64, Report)| (*run, report.voters.clone());
         let now = (beat.incarnation, report);
         let is_news = active.reports.get(&from).map(said) != Some(said(&now));
 
         active.reports.insert(from, now);
         if is_news {
             voter_upkeep::compare_voter_lists(metadata, controller, step, from);
-            feature_level::raise_feature_level(metadata, controller, step);
-            activation::note_copy(metadata, controller, step);
 
             let users = security_changes::initial_user_records(metadata, step);
             decide(metadata, controller, step, users);
         }
+
+        feature_level::raise_if_supported(metadata, controller, node, step);
 
         if metadata.draft().is_new_mark(from, mark) {
             let incarnation = beat.incarnation;

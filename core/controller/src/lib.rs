@@ -145,8 +145,6 @@ pub(crate) struct Active {
     pub(crate) offered_settings: BTreeMap<BrokerId, (u64, BrokerSettings)>,
     /// True if internal topics may get more replicas once a reassignment has ended.
     pub(crate) extends_later: bool,
-    /// Whether it was elected on a copy of its directory, before any other controller had registered it.
-    pub(crate) began_on_copy: bool,
     /// The time until which new internal topics wait for voters that have not registered, if it has
     /// not passed.
     pub(crate) awaits_voters_until: Option<Instant>,

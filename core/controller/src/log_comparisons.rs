@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use quipu_log::replica::messages::Incarnation;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::elect_leaders::{Choice, elect_chosen};
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::log_comparison::{
     Comparison, Condition, LogReport, MetadataPosition, Verdict,
 };
@@ -99,7 +98,7 @@ pub(crate) fn compare_logs(
                     leader,
                     Choice::Compared,
                 ));
-                if is_doubted && metadata.draft().level() >= FeatureLevel::SAFEGUARDS {
+                if is_doubted {
                     records.push(MetadataRecord::LeaderDoubted(log));
                 }
             }

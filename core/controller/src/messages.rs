@@ -90,9 +90,7 @@ impl ActiveController {
             ToController::Store(change) => {
                 remote_logs::decide_for_store(metadata, self, step, *change)
             }
-            ToController::ManifestAhead(number) => {
-                remote_logs::overtake_manifest(metadata, self, step, number)
-            }
+            ToController::Unused => {}
             ToController::Damaged(run, damaged) => {
                 isr_changes::replace_damaged(metadata, self, step, from, run, damaged)
             }

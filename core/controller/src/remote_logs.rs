@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::remote::catalog::RemoteRecord;
 use quipu_metadata::cluster::remote::changes::RemoteProposal;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
-use quipu_protocol::ids::{Offset, TopicId};
+use quipu_protocol::ids::TopicId;
 use quipu_step::step_context::StepContext;
 use quipu_storage::remote::keys::Owner;
 
@@ -22,19 +21,13 @@ pub(crate) fn decide_changes(
     step: &mut StepContext,
     proposals: &[RemoteProposal],
 ) {
-    if !metadata.draft_has_feature(FeatureLevel::REMOTE_STORAGE) {
-        return;
-    }
-
     let mut records = Vec::new();
     if metadata.draft().remote().owner.is_none() {
         let owner = Owner { id: TopicId(step.draw_bytes()), generation: 0 };
         records.push(MetadataRecord::Remote(RemoteRecord::Identified(owner)));
 
-        if metadata.draft_has_feature(FeatureLevel::SAFEGUARDS) {
-            let at = metadata.log_end();
-            records.push(MetadataRecord::RemoteStore { at, change: StoreChange::New.into() });
-        }
+        let at = metadata.log_end();
+        records.push(MetadataRecord::RemoteStore { at, change: StoreChange::New.into() });
     }
 
     // A second change of a partition is judged by the state after the first.
@@ -69,26 +62,7 @@ pub(crate) fn decide_for_store(
 /// Returns the record for such a change, which must be decided next.
 pub(crate) fn record_for_store(metadata: &Metadata, change: StoreChange) -> Option<MetadataRecord> {
     let at = metadata.log_end();
-    let is_allowed = metadata.draft_has_feature(FeatureLevel::SAFEGUARDS)
-        && metadata.draft().accepts_for_store(at, &change);
+    let is_allowed = metadata.draft().accepts_for_store(at, &change);
 
     is_allowed.then(|| MetadataRecord::RemoteStore { at, change: change.into() })
-}
-
-/// Lets the numbers of manifests go on above one that a broker has found, unless that broker only lags.
-/// Only a broker from before feature level 14 asks for that.
-pub(crate) fn overtake_manifest(
-    metadata: &mut Metadata,
-    controller: &mut ActiveController,
-    step: &mut StepContext,
-    number: Offset,
-) {
-    let at = metadata.log_end();
-    let catalog = metadata.draft().remote();
-
-    let is_older = !metadata.draft_has_feature(FeatureLevel::SAFEGUARDS);
-    if is_older && catalog.owner.is_some() && number > catalog.manifests.at(at) {
-        let record = MetadataRecord::Remote(RemoteRecord::ManifestOvertaken { at, number });
-        decide(metadata, controller, step, vec![record]);
-    }
 }

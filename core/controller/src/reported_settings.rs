@@ -7,7 +7,6 @@ use quipu_metadata::cluster::broker_registration::RegistrationRequest;
 use quipu_metadata::cluster::broker_settings::BrokerSettings;
 use quipu_metadata::cluster::creation_limits::MAX_PARTITIONS;
 use quipu_metadata::cluster::elect_leaders::{elect_leaderless, settle_eligible};
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::records::{ConfigOwner, MetadataRecord};
 use quipu_protocol::ids::BrokerId;
@@ -153,6 +152,6 @@ fn change(
         (settings, _) => settings,
     };
 
-    let is_news = image.level() >= FeatureLevel::SAFEGUARDS && settings.as_ref() != earlier;
+    let is_news = settings.as_ref() != earlier;
     is_news.then(|| MetadataRecord::SettingsReported(broker, settings.map(Box::new)))
 }

@@ -5,7 +5,6 @@ use quipu_base::security::initial_users;
 use quipu_base::security::state::SecurityRecord;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::base64;
 use quipu_protocol::wire::{ErrorCode, Request as Api, Response};
@@ -16,8 +15,8 @@ use quipu_step::interface::Note;
 use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
 
+use crate::ActiveController;
 use crate::api::{alter_client_quotas, alter_user_scram_credentials, create_acls, delete_acls};
-use crate::{ActiveController, feature_level};
 
 /// Logs and decides the changes of a request, and answers once they are committed.
 pub(crate) fn handle(
@@ -55,7 +54,6 @@ fn decide_request(
     if matches!(api, Api::CreateAcls(_) | Api::DeleteAcls(_)) && !config.has_authorizer {
         return Err((ErrorCode::SECURITY_DISABLED, "No Authorizer is configured.".into()));
     }
-    feature_level::require(metadata, FeatureLevel::SECURITY)?;
 
     let state = metadata.draft().security();
     let tokens = Tokens::open(state, config, context.client, context.step.now.wall);
@@ -85,8 +83,7 @@ pub(crate) fn initial_user_records(
     metadata: &Metadata,
     step: &mut StepContext,
 ) -> Vec<MetadataRecord> {
-    let is_due = metadata.draft_has_feature(FeatureLevel::SECURITY)
-        && !metadata.draft().security().had_users;
+    let is_due = !metadata.draft().security().had_users;
     let Some(list) = metadata.config().security.initial_users.clone().filter(|_| is_due) else {
         return Vec::new();
     };

@@ -1,8 +1,7 @@
 //! The registration of a standalone broker: a broker that was started without voters.
 //!
 //! Its metadata log names no voters and no feature level, so that it can become the first member
-//! of a cluster later, and so that the previous release can still open its data,
-//! unless it has a remote storage. One record,
+//! of a cluster later, and so that the previous release can still open its data. One record,
 //! `BrokerStarted`, takes the place of a registration and of the first heartbeat. From then on it
 //! is a registered, unfenced broker like any other.
 

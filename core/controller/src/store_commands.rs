@@ -5,14 +5,12 @@ use quipu_base::config::remote::{GIVE_UP, TAKE_OVER};
 use quipu_base::security::acl::{CLUSTER, Operation, ResourceType};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::ErrorCode;
 use quipu_storage::remote::owner::TakeOver;
 
-use crate::feature_level;
 use crate::remote_logs::record_for_store;
 
 /// Returns the records for a command. `token` is a random number.
@@ -28,7 +26,6 @@ pub(crate) fn decide(
         let why = "This needs an ACL for Alter on the cluster.";
         return Err((ErrorCode::CLUSTER_AUTHORIZATION_FAILED, why.into()));
     }
-    feature_level::require(metadata, FeatureLevel::SAFEGUARDS)?;
     if metadata.draft().remote().owner.is_none() || !metadata.config().remote.cluster_has_store {
         return Err(invalid("This cluster has no remote storage: set quipu.remote.storage.url."));
     }

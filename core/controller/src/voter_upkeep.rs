@@ -164,8 +164,7 @@ fn may_vote(
 }
 
 /// Returns whether an operator has added this voter, or every broker names it in `quipu.voters` and no
-/// operator has removed its vote. Brokers that have joined, and those of an earlier release, report no
-/// list.
+/// operator has removed its vote. Brokers that have joined report no list.
 fn is_to_vote(metadata: &Metadata, controller: &ActiveController, broker: BrokerId) -> bool {
     let Some(active) = &controller.active else { return false };
     let names = |report: &Report| report.voters.contains(&broker);

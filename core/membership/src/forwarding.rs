@@ -8,7 +8,6 @@ use bytes::Bytes;
 use quipu_base::balancer::status::STATUS;
 use quipu_base::caller::{Client, ReplyTo};
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::quorum::Quorum;
 use quipu_protocol::ids::{BrokerId, ConnId, LeaderEpoch};
 use quipu_protocol::time::Instant;
@@ -19,7 +18,8 @@ use quipu_protocol::wire::{ApiKey, ErrorCode, Request as Api, decode_request};
 use quipu_step::authorization::refusals::refusal;
 use quipu_step::peer::frames;
 use quipu_step::peer::message::{
-    ForwardId, ForwardOutcome, Origin, PeerMessage, TOPICS_AT_ONCE, ToController, TopicShape,
+    ForwardId, ForwardOutcome, LARGEST_FORWARDED, Origin, PeerMessage, TOPICS_AT_ONCE,
+    ToController, TopicShape,
 };
 use quipu_step::peer::seen_requests::{RequestNumber, SeenRequests};
 use quipu_step::reply::reply;
@@ -116,11 +116,6 @@ pub(crate) fn send_forwards(
     let Some((controller, epoch)) = controller_in_epoch(membership) else { return };
     let run = metadata.run();
     let settled = membership.forwards.settled();
-    let reads_origin = metadata.supports() >= FeatureLevel::SECURITY
-        && (metadata.image().level() >= FeatureLevel::SECURITY
-            || membership.lifecycle.peers().reads(controller, 3)
-            || controller == metadata.me());
-    let reads_former_user = metadata.image().level() >= FeatureLevel::FORMER_USERS;
 
     for (correlation, waiting) in &mut membership.forwards.waiting {
         if waiting.asked.replace((controller, epoch)) == Some((controller, epoch)) {
@@ -132,16 +127,8 @@ pub(crate) fn send_forwards(
         let mut origin = waiting.origin.clone();
 
         let message = match origin.former_user.take() {
-            _ if !reads_origin => PeerMessage::Forward { id, frame },
             None => PeerMessage::ForwardFor { id, frame, origin },
-            Some(former_user) if reads_former_user => {
-                PeerMessage::ForwardForRenamed { id, frame, origin, former_user }
-            }
-            // A controller of an earlier release knows the user by its former name only.
-            Some(former) => {
-                origin.user = Some(former.name);
-                PeerMessage::ForwardFor { id, frame, origin }
-            }
+            Some(former_user) => PeerMessage::ForwardForRenamed { id, frame, origin, former_user },
         };
         step.send(controller, message);
     }
@@ -260,12 +247,7 @@ impl Membership {
         // If no leader of the quorum is known, this broker answers DescribeQuorum itself, and says
         // so.
         let has_leader = self.quorum().is_some_and(Quorum::has_leader);
-        let answered_here = match api {
-            Api::DescribeQuorum(_) => !has_leader,
-            // The controller may be of a release that has no balancer.
-            Api::DescribeConfigs(_) => metadata.image().level() < FeatureLevel::BALANCER,
-            _ => false,
-        };
+        let answered_here = matches!(api, Api::DescribeQuorum(_)) && !has_leader;
         !self.leads_cluster(metadata)
             && !metadata.is_alone()
             && is_controllers(api)
@@ -334,14 +316,8 @@ impl Membership {
             return context.reply(metadata, refusal(api, ErrorCode::NOT_CONTROLLER, why));
         }
 
-        if key == ApiKey::UnregisterController && !metadata.has_feature(FeatureLevel::KAFKA_4_4) {
-            let why = "The active controller may not know this request: finish the upgrade first, or \
-                       unregister the node as a broker.";
-            return context.reply(metadata, refusal(api, ErrorCode::UNSUPPORTED_VERSION, why));
-        }
-
         match frames::framed(api, &context.client.client_id) {
-            Ok(frame) if frame.len() <= frames::largest_forwarded(metadata.image().level()) => {
+            Ok(frame) if frame.len() <= LARGEST_FORWARDED => {
                 self.forwards.next += 1;
                 let deadline = context.step.now.mono.after_ms(PATIENCE_MS);
                 let Client { user, former_user, has_token, host, .. } =

@@ -1,7 +1,7 @@
 //! The links to other nodes: whose messages count, and what follows when a link breaks.
 
 use quipu_metadata::Metadata;
-use quipu_metadata::quorum::messages::{Body, Message, QuorumRequest};
+use quipu_metadata::quorum::messages::{Body, Message, QuorumAnswer, QuorumRequest};
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::time::Instant;
 use quipu_replicas::Replicas;
@@ -10,6 +10,7 @@ use quipu_step::step_context::StepContext;
 
 use crate::Membership;
 use crate::metadata_log::driver::drive_quorum;
+use crate::metadata_log::unfinished_upgrade;
 
 impl Membership {
     /// Returns whether a message of another node counts. A broker that is stopping or has lost its
@@ -65,9 +66,17 @@ impl Membership {
             tell_leader_address(metadata, self, step, from);
         }
 
+        let high = match message.body {
+            Body::Answer(QuorumAnswer::Records { high, .. }) => Some(high),
+            _ => None,
+        };
+
         drive_quorum(metadata, replicas, self, step, |quorum, now, log, out| {
             quorum.receive(now, from, message, log, out)
         });
+        if let Some(high) = high {
+            unfinished_upgrade::leader_answered(metadata, self, step, from, high);
+        }
     }
 
     /// Handles the progress of a long message. It is, or holds up, the answer that this node awaits on that connection.

@@ -71,7 +71,8 @@ pub struct Metadata {
     acl_lease: Option<Instant>,
     /// The warnings about altered configs without effect that were logged last.
     left_out: BTreeSet<String>,
-    /// Whether a broker has not reported its defaults for topics, as during an upgrade.
+    /// Whether a broker has not reported its defaults for topics. One that has not run since an
+    /// upgrade may have none.
     lacks_defaults: bool,
 
     /// The addresses of the other brokers, as they were last passed to the peer links.

@@ -157,8 +157,6 @@ struct Manifests {
     /// When its last attempt began, and when that ended.
     attempt: Option<std::ops::Range<Instant>>,
     has_failed: bool,
-    /// Whether this run has begun on a copy of its data directory.
-    began_on_copy: bool,
     /// The generation in which this run has last looked at the store, and its newest manifest then.
     looked: Option<(u32, Option<ManifestId>)>,
     /// The end of the last record that a manifest should have, and of the last that it needs soon.
@@ -254,7 +252,6 @@ impl Remote {
     /// Notes the directory on which this run begins. `registered_until` is the end of its metadata log,
     /// if the broker was registered with it.
     pub fn note_directory(&mut self, is_copy: bool, registered_until: Option<Offset>) {
-        self.manifests.began_on_copy = is_copy;
         self.original_until = registered_until.filter(|_| !is_copy);
     }
 

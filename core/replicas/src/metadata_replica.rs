@@ -8,6 +8,7 @@ use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_log::log::{AppendContext, Appended, Log, OutOfSequence};
 use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_metadata::Metadata;
+use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::registered_broker::DirectoryId;
 use quipu_metadata::quorum::{ServingRecords, WriteId};
 use quipu_protocol::ids::{LeaderEpoch, LogId, LogRange, Offset};
@@ -17,7 +18,6 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::ops::{RecoveredLog, StateFile, StoreOp};
 
 use crate::cleanup::deletions::Deletion;
-use crate::cleanup::stray_logs;
 use crate::damage::truncation_reports::Losses;
 use crate::disks::failing_logs::Access;
 use crate::disks::truncate_retry;
@@ -132,17 +132,12 @@ impl Replicas {
     }
 
     /// Notes that the start has replayed the metadata log. `committed` is the end of its snapshot.
-    pub fn metadata_replayed(
-        &mut self,
-        metadata: &Metadata,
-        step: &mut StepContext,
-        committed: Offset,
-    ) {
+    pub fn metadata_replayed(&mut self, metadata: &Metadata, committed: Offset) {
         let replica = self.metadata_replica_mut();
         replica.end_at_start = replica.log.end();
         replica.log.raise_high(committed);
 
-        stray_logs::note_unreviewed(metadata, self, step);
+        self.found.has_old_metadata = metadata.draft().level() < FeatureLevel::OLDEST;
     }
 
     /// Appends a decision of this broker, as the leader of the quorum in an epoch.

@@ -8,7 +8,7 @@ use quipu_log::replica::Role;
 use quipu_log::replica::log_copy::LogCopy;
 use quipu_log::replica::offset_queue::Waiters;
 use quipu_metadata::cluster::log_comparison;
-use quipu_protocol::ids::{BrokerId, LeaderEpoch, Offset};
+use quipu_protocol::ids::{LeaderEpoch, Offset};
 use quipu_step::log_line::{LogLine, Subject};
 
 use crate::cleanup::compaction::CompactionFailure;
@@ -45,8 +45,6 @@ pub struct Replica {
     pub(crate) appended_at: Offset,
     /// Whether an operator may have put the log here, and nothing was appended since.
     pub(crate) is_unrecorded: bool,
-    /// During an upgrade, the replicas of which one must stay before this log may be deleted.
-    pub(crate) successors: Option<Vec<BrokerId>>,
 
     /// The requests that wait for the high watermark.
     pub(crate) waiters: Waiters<AnswerPart>,
@@ -88,7 +86,6 @@ impl Replica {
             heard: (Offset(0), Offset(0)),
             appended_at: Offset(0),
             is_unrecorded: false,
-            successors: None,
             waiters: Waiters::default(),
             local: Waiters::default(),
             deleting: Waiters::default(),

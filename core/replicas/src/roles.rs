@@ -16,8 +16,8 @@ use quipu_storage::ops::StoreOp;
 use quipu_storage::placement::LogDirState;
 
 use crate::cleanup::deletions::Deletion;
+use crate::cleanup::log_removal;
 use crate::cleanup::log_removal::{Contents, Proof};
-use crate::cleanup::{log_removal, stray_logs};
 use crate::damage::{salvaged_transactions, staying_replicas};
 use crate::disks::log_placement;
 use crate::replica::Replica;
@@ -41,15 +41,12 @@ impl Replicas {
         step: &mut StepContext,
         delta: &MetadataDelta,
     ) {
-        for (topic, name) in &delta.deleted_topics {
-            if !metadata.is_ready() {
-                // A snapshot may lack a topic because the cluster has lost it. Only a record proves a deletion.
-                if delta.records.is_some() {
-                    stray_logs::note_deletion(self, *topic);
-                }
-                continue;
-            }
+        // A start judges the logs that it has found once it is ready.
+        if !metadata.is_ready() {
+            return;
+        }
 
+        for (topic, name) in &delta.deleted_topics {
             let proof = log_removal::prove_deleted(metadata.image(), *topic);
             for log in self.logs_of(*topic) {
                 remove_log(metadata, self, step, log, proof.clone(), "the topic has been deleted");
@@ -220,7 +217,6 @@ fn take_role(
     staying_replicas::check_if_staying(metadata, replicas, step.now.mono, log, state);
 
     let Some(partition) = replicas.partitions.get_mut(&log) else { return };
-    partition.successors = log_removal::successors(metadata.image(), state, metadata.me());
 
     if partition.epoch >= state.leader_epoch {
         if let Role::Leads(leading) = &mut partition.role {

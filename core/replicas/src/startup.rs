@@ -1,16 +1,14 @@
 //! What a start has found on the disks, and the opening of the partitions at its end.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use quipu_log::log::Log;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::log_comparison;
-use quipu_protocol::ids::{LeaderEpoch, LogDirId, LogId, Offset, TopicId};
+use quipu_protocol::ids::{LeaderEpoch, LogDirId, LogId, Offset};
 use quipu_step::interface::Note;
 use quipu_step::step_context::StepContext;
-use quipu_storage::ops::{
-    Crash, Recovered, RecoveredLog, StateFile, SyncedEnd, TailKind, TruncatedTail,
-};
+use quipu_storage::ops::{Crash, Recovered, RecoveredLog, SyncedEnd, TailKind, TruncatedTail};
 
 use crate::cleanup::stray_logs;
 use crate::damage::scrubber;
@@ -29,11 +27,9 @@ pub struct FoundAtStart {
     pub(crate) high_watermarks: BTreeMap<LogId, Offset>,
     /// The damage that reads of an earlier run have met, until the logs are opened.
     unreadable: BTreeMap<LogId, String>,
-    /// The topics with logs here whose deletion was applied before those logs were opened.
-    pub(crate) deleted_topics: BTreeSet<TopicId>,
-    /// True if a log here may be one that a lowered replication factor has left behind below feature
-    /// level 14, when the other replicas were not checked first.
-    pub(crate) has_unreviewed_logs: bool,
+    /// Whether the metadata on disk was below the oldest feature level. A replication factor may then
+    /// have been lowered without a check of the replicas that stay.
+    pub(crate) has_old_metadata: bool,
 
     /// The crash before this run, until no election depends on it any more.
     pub(crate) crash: Option<Crash>,
@@ -58,7 +54,6 @@ impl FoundAtStart {
             logs: std::mem::take(&mut found.logs).into_iter().map(|it| (it.log, it)).collect(),
             high_watermarks: std::mem::take(&mut found.marks),
             unreadable: std::mem::take(&mut found.unreadable),
-            has_unreviewed_logs: found.state_files.contains_key(&StateFile::UnreviewedLogs),
             crash: found.crash,
             intact_dirs,
             is_copy: found.is_copy,
@@ -162,9 +157,6 @@ impl Replicas {
         assert!(std::mem::take(&mut self.found.is_opening), "no partitions were opened");
 
         let strays = std::mem::take(&mut self.found.logs);
-        if strays.is_empty() {
-            stray_logs::all_reviewed(metadata, self, step);
-        }
         for found in strays.values() {
             stray_logs::remove_stray_log(metadata, self, step, found);
         }

@@ -145,6 +145,11 @@ pub enum Input {
         /// The broker.
         broker: BrokerId,
     },
+    /// Another broker runs a release before 1.0.0, so no handshake with it succeeds.
+    TooOld {
+        /// The broker.
+        broker: BrokerId,
+    },
     /// An established link to another broker broke. This is a weaker hint than `Absent`: the link
     /// may be back at once.
     Unlinked {

@@ -9,7 +9,7 @@ use crate::authorization::amend::amend;
 use crate::interface::Effect;
 use crate::leader_hints;
 use crate::peer::frames;
-use crate::peer::message::{ForwardOutcome, PeerMessage};
+use crate::peer::message::{ForwardOutcome, LARGEST_FORWARDED, PeerMessage};
 use crate::step_context::StepContext;
 
 /// Answers a request: reduces the response to what its client may see, adds leader hints, sends it,
@@ -27,7 +27,7 @@ pub fn reply(metadata: &Metadata, step: &mut StepContext, to: ReplyTo, mut respo
             }
             step.emit(Effect::Reply { to: caller, response });
         }
-        ReplyTo::Forwarded(number) => return_forwarded(metadata, step, number, &response),
+        ReplyTo::Forwarded(number) => return_forwarded(step, number, &response),
         ReplyTo::Broker(number) => {
             // To the sender, a response that cannot be encoded is lost.
             let frame = frames::encode(&response, frames::version(response.key())).ok();
@@ -42,17 +42,15 @@ pub fn reply(metadata: &Metadata, step: &mut StepContext, to: ReplyTo, mut respo
 }
 
 /// Sends a response to the broker that has forwarded the request.
-fn return_forwarded(metadata: &Metadata, step: &mut StepContext, number: u64, response: &Response) {
+fn return_forwarded(step: &mut StepContext, number: u64, response: &Response) {
     // If this broker has resigned meanwhile, the next active controller gets the request.
     let Some(sender) = step.replies().take_forwarder(number) else { return };
 
     let outcome = match frames::encode(response, frames::newest(response.key())) {
-        Ok(frame) if frame.len() > frames::largest_forwarded(metadata.image().level()) => {
-            ForwardOutcome::Unanswerable(format!(
-                "its answer has {} bytes; the request may be carried out, but ask for less at once",
-                frame.len()
-            ))
-        }
+        Ok(frame) if frame.len() > LARGEST_FORWARDED => ForwardOutcome::Unanswerable(format!(
+            "its answer has {} bytes; the request may be carried out, but ask for less at once",
+            frame.len()
+        )),
         Ok(frame) => ForwardOutcome::Answer(frame),
         Err(why) => ForwardOutcome::Unanswerable(format!("its answer has no frame: {why}")),
     };

@@ -213,8 +213,6 @@ pub enum StateFile {
     ScrubPosition,
     /// It exists if `--recover-quorum` has had its turn, until a start without that flag.
     UsedRecoveryFlag,
-    /// It exists from a start below feature level 14 until one finds no log that has other replicas.
-    UnreviewedLogs,
 }
 
 impl StoreOp {

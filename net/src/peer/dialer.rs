@@ -203,7 +203,12 @@ impl Dialer<'_> {
                 self.shared.report_handshake(welcome.speaker(protocol));
                 Ok(Established { stream, write, incarnation: welcome.incarnation })
             }
-            Reception::Refused(why) => Err(why.into()),
+            Reception::Refused(why) => {
+                if why == Refusal::SkippedRelease {
+                    self.shared.report_too_old(to);
+                }
+                Err(why.into())
+            }
             Reception::Text(why) => Err(Down::RefusedInText(why)),
             Reception::Id(_) | Reception::Voters(_) => Err(Refusal::Malformed.into()),
         }

@@ -15,6 +15,8 @@ pub enum PeerEvent {
     Arriving(Channel),
     /// Its host refuses connections at its address, so the broker does not run.
     Absent,
+    /// It runs a release before 1.0.0, and has refused the handshake.
+    TooOld,
     /// The link to it was established and then broke.
     Unlinked,
 }

@@ -158,6 +158,11 @@ impl Shared {
         self.report(broker, PeerEvent::Absent);
     }
 
+    /// Reports that a broker runs a release before 1.0.0.
+    pub(super) fn report_too_old(&self, broker: BrokerId) {
+        self.report(broker, PeerEvent::TooOld);
+    }
+
     /// Reports that a broker has answered a handshake. The answer may come late, from a run that has
     /// ended. So the connections of another run are closed, which then sends its handshake again.
     pub(super) fn report_handshake(&self, by: PeerIdentity) {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use super::brokers::Brokers;
 use super::fault::Fault;
-use super::{Deeds, Plan, RELEASED_LEVELS};
+use super::{Deeds, Plan};
 
 /// The name of a feature, and whether a plan has it.
 type Feature = (&'static str, fn(&Plan) -> bool);
 
-const FEATURES: [Feature; 18] = [
+const FEATURES: [Feature; 16] = [
     ("balancer", Plan::has_balancer),
     ("bucket", |plan| plan.bucket.is_some()),
     ("disks", |plan| sets(plan, "log.dirs")),
@@ -28,9 +28,7 @@ const FEATURES: [Feature; 18] = [
         plan.has_user(|it| matches!(it, Deeds::Administer(it) if it.votes_percent > 0))
     }),
     ("defaults", |plan| !sets(plan, "offsets.topic.num.partitions") && plan.expectations.is_none()),
-    ("from level 1", |plan| plan.first_level() == RELEASED_LEVELS[0]),
-    ("from level 2", |plan| plan.first_level() == RELEASED_LEVELS[1]),
-    ("from level 13", |plan| plan.first_level() == RELEASED_LEVELS[2]),
+    ("upgrade", Plan::has_upgrade),
     ("schema registry", |plan| plan.has_user(|it| matches!(it, Deeds::RegisterSchemas(_)))),
 ];
 
@@ -82,12 +80,5 @@ fn every_pair_of_features_occurs() {
     let absent: Vec<_> =
         count_pairs().into_iter().filter(|(_, count)| *count == 0).map(|(pair, _)| pair).collect();
 
-    // A cluster comes from one release.
-    let excluded = [
-        ("from level 13", "from level 1"),
-        ("from level 13", "from level 2"),
-        ("from level 2", "from level 1"),
-    ];
-
-    assert_eq!(absent, excluded);
+    assert_eq!(absent, []);
 }

@@ -55,11 +55,6 @@ use costs::{Costs, Expectations};
 use fault::FaultPlan;
 use limits::Limits;
 use load_bursts::Tide;
-use quipu_metadata::cluster::features::FeatureLevel;
-
-/// The feature levels of the earlier releases.
-const RELEASED_LEVELS: [FeatureLevel; 3] =
-    [FeatureLevel::FIRST, FeatureLevel::RUNS, FeatureLevel::REMOTE_STORAGE];
 
 /// Everything that a run will do.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -149,9 +144,6 @@ pub struct ServerPlan {
     /// previous release.
     #[serde(default, skip_serializing_if = "is_none")]
     pub upgraded_at_ms: u64,
-    /// The feature level of that release. Without one, it is the first.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub upgraded_from: Option<FeatureLevel>,
     /// The limits that it has at first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strict_limits: Option<StrictLimits>,
@@ -173,14 +165,6 @@ pub struct StrictLimits {
 }
 
 impl ServerPlan {
-    /// Returns the feature level of the release with which it begins.
-    pub(crate) fn first_level(&self) -> FeatureLevel {
-        match self.upgraded_at_ms {
-            0 => FeatureLevel::NEWEST,
-            _ => self.upgraded_from.unwrap_or(FeatureLevel::FIRST),
-        }
-    }
-
     /// Creates a broker that is started at once. Its clocks have this drift and this error.
     pub(crate) fn new(
         configs: Vec<(String, String)>,
@@ -196,7 +180,6 @@ impl ServerPlan {
             limits: Limits::default(),
             starts_at_ms: 0,
             upgraded_at_ms: 0,
-            upgraded_from: None,
             strict_limits: None,
             reauth_ms: 0,
             reported_disk_bytes: 0,
@@ -365,9 +348,9 @@ impl Plan {
         self.servers.iter().any(|server| configures_balancer(&server.configs))
     }
 
-    /// Returns the feature level at which its cluster begins.
-    pub(crate) fn first_level(&self) -> FeatureLevel {
-        self.servers.iter().map(ServerPlan::first_level).fold(FeatureLevel::NEWEST, Ord::min)
+    /// Returns whether a broker begins with the previous release.
+    pub(crate) fn has_upgrade(&self) -> bool {
+        self.servers.iter().any(|server| server.upgraded_at_ms > 0)
     }
 
     /// Returns the topics of the load.

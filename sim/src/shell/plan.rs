@@ -1,8 +1,6 @@
 //! Draws plans of the event simulator, and limits them to what this one supports. It cannot look into
 //! brokers to see what they may forget.
 
-use quipu_metadata::cluster::features::FeatureLevel;
-
 use crate::plan::fault::{Blow, Fault, FaultPlan, VolumeFault};
 use crate::plan::{Deeds, Plan};
 use crate::rng::Rng;
@@ -53,7 +51,7 @@ fn with_features(seed: u64) -> Plan {
     let has_all = |plan: &Plan| {
         plan.users.iter().any(|user| user.login.is_some())
             && plan.servers[0].configs.iter().any(|(name, _)| name == "log.dirs")
-            && plan.first_level() == FeatureLevel::NEWEST
+            && !plan.has_upgrade()
     };
     let mut rng = Rng::new(seed ^ 0x0061_6c6c);
     let found = std::iter::repeat_with(|| draw(rng.bits())).find(has_all);

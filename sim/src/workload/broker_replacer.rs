@@ -132,13 +132,7 @@ impl Workload for BrokerReplacer {
         env.say(|| format!("{stage:?} of broker {}: {result:?}", self.plan.old));
         match (stage, result) {
             (Stage::TakesVote, Ok(Response::RemoveRaftVoter(told))) => {
-                // A broker of the previous release cannot store the removal. Once the load is over,
-                // such brokers are no longer upgraded, so the operator continues without it.
-                let goes_on = match told.error_code {
-                    ErrorCode::UNSUPPORTED_VERSION => !env.loading,
-                    code => matches!(code, ErrorCode::NONE | ErrorCode::VOTER_NOT_FOUND),
-                };
-                if goes_on {
+                if matches!(told.error_code, ErrorCode::NONE | ErrorCode::VOTER_NOT_FOUND) {
                     self.stage = Stage::Looks;
                 }
             }

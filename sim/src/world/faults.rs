@@ -1,8 +1,5 @@
 //! Injects the faults of a plan into a world, and ends them.
 
-use quipu_core::broker::Broker;
-use quipu_metadata::cluster::features::FeatureLevel;
-
 use super::address::Place;
 use super::disk_speed::DiskSpeed;
 use super::event::Event;
@@ -111,15 +108,9 @@ impl World {
         }
     }
 
-    /// Returns whether damage has to wait for a recent record, or for the end of an upgrade. Before
-    /// that, logs are not compared, and damage with a crash does lose records.
+    /// Returns whether a fault has to wait, such as damage for a recent record.
     fn must_wait(&self, fault: &Fault) -> bool {
-        let is_old = |broker: &Broker| broker.image().level() < FeatureLevel::DAMAGED_TAILS;
-        let is_upgrading = self.plan.first_level() < FeatureLevel::DAMAGED_TAILS
-            && (self.servers.newest().is_none() || self.servers.brokers().any(is_old));
-
         match *fault {
-            _ if fault.damages() && is_upgrading => true,
             Fault::LoseTails { .. } => self.committed_tails().is_empty(),
             Fault::FlipRecord { server, all_down_ms: Some(_), .. } => {
                 self.batches_to_read(server, true).is_empty()

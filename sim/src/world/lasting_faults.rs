@@ -21,11 +21,6 @@ impl LastingFaults {
     /// Chooses the faults that outlast the load: one link, or the disks of a minority of the
     /// brokers. A single broker may keep one fault.
     pub(super) fn choose(plan: &Plan, servers: &Servers) -> LastingFaults {
-        // A controller of the previous release leaves partitions with a leader whose disk is full.
-        if servers.len() > 1 && !servers.is_upgraded() {
-            return LastingFaults::default();
-        }
-
         let cuts_link = |index: &usize| matches!(plan.faults[*index].what, Fault::Part { .. });
         let mut indexes: Vec<usize> =
             (0..plan.faults.len()).rev().filter(|index| can_last(plan, *index)).collect();

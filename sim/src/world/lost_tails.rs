@@ -5,7 +5,6 @@
 //! disks also forget how far they were synced, no broker can tell that from a cluster that has lost
 //! one broker for good.
 
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::LogId;
 
 use super::World;
@@ -36,10 +35,7 @@ impl World {
         }
 
         for (server, model) in self.servers.iter().zip(&self.watch.models) {
-            let broker = server
-                .broker()
-                .filter(|broker| broker.image().level() >= FeatureLevel::DAMAGED_TAILS);
-            let Some(broker) = broker else { return Vec::new() };
+            let Some(broker) = server.broker() else { return Vec::new() };
 
             for (log, ..) in broker.logs().filter(|(log, ..)| broker.leads(log.id())) {
                 let Some(state) = broker.image().partition(log.id()) else { continue };

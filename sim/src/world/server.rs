@@ -18,7 +18,6 @@ use std::sync::Arc;
 
 use quipu_base::sasl;
 use quipu_core::broker::Broker;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::ConnId;
 use quipu_step::interface::{Effect, Input, Note};
 use quipu_step::peer::handshake::PeerIdentity;
@@ -84,8 +83,6 @@ pub struct Server {
     pub(super) flags: start::Flags,
     /// The time until which its process is of the previous release.
     pub(super) upgraded_at_ms: u64,
-    /// The feature level of that release.
-    first_level: FeatureLevel,
     strict_limits: Option<StrictLimits>,
     /// `connections.max.reauth.ms` of its listener with SASL.
     reauth_ms: u64,
@@ -186,7 +183,6 @@ impl Server {
             not_registered: None,
             flags: start::Flags::default(),
             upgraded_at_ms: plan.upgraded_at_ms,
-            first_level: plan.first_level(),
             strict_limits: plan.strict_limits.clone(),
             reauth_ms: plan.reauth_ms,
             leaves_out: None,

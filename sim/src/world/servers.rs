@@ -3,7 +3,6 @@
 use std::ops::{Deref, DerefMut};
 
 use quipu_core::broker::Broker;
-use quipu_metadata::cluster::features::FeatureLevel;
 
 use super::server::Server;
 
@@ -33,11 +32,6 @@ impl Servers {
     /// Returns the active controller, if it is ready.
     pub(super) fn active_controller(&self) -> Option<&Broker> {
         self.brokers().find(|broker| broker.is_ready() && broker.summary().is_controller())
-    }
-
-    /// Returns whether the cluster has raised its feature level to the newest one.
-    pub(super) fn is_upgraded(&self) -> bool {
-        self.newest().is_some_and(|broker| broker.image().level() == FeatureLevel::NEWEST)
     }
 
     /// Returns the highest `min.insync.replicas` of a topic. Each broker may have another default,

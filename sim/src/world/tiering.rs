@@ -108,9 +108,7 @@ impl BucketChecks<'_> {
     pub(super) fn is_in_order(&mut self, since: Moment) -> bool {
         let now = self.now;
 
-        // The load may have ended before the last broker was upgraded.
-        let is_old = self.has_upgrade() && !self.servers.is_upgraded();
-        let Some(catalog) = self.watch.catalog.as_mut().filter(|_| !is_old) else {
+        let Some(catalog) = self.watch.catalog.as_mut() else {
             return true;
         };
         if catalog.bucket.at(now).has_late_writes() {
@@ -222,20 +220,15 @@ impl BucketChecks<'_> {
         ]
     }
 
-    /// The markers of the previous release do not name each other, and a restore goes by the clocks.
+    /// Returns whether the clocks agree, which a restore goes by.
     fn promises_whole_transactions(&self) -> bool {
         let errors = || self.plan.servers.iter().map(|server| server.off_ms);
         let spread_ms = errors().max().unwrap_or(0) - errors().min().unwrap_or(0);
         let jumps = self.plan.faults.iter().any(|it| matches!(it.what, Fault::Jump { .. }));
 
-        !self.has_upgrade()
-            && spread_ms + self.now as i64 / 10_000 < CLOCKS_DIFFER_MS
+        spread_ms + self.now as i64 / 10_000 < CLOCKS_DIFFER_MS
             && !jumps
             && !self.history.has_wrong_clock
-    }
-
-    fn has_upgrade(&self) -> bool {
-        self.plan.servers.iter().any(|server| server.upgraded_at_ms > 0)
     }
 
     fn judge(&mut self, claim: Named, verdict: Option<Verdict>) {

@@ -74,7 +74,7 @@ impl Broker {
         let (tell_unlinked, unlinked) = channel();
         // Sending fails while the `Broker` is being dropped, and that does not matter.
         let deliver = move |from, heard| match heard {
-            PeerEvent::Handshake(_) | PeerEvent::Arriving(_) => {}
+            PeerEvent::Handshake(_) | PeerEvent::Arriving(_) | PeerEvent::TooOld => {}
             PeerEvent::Messages(messages) => {
                 messages.into_iter().for_each(|message| drop(tell.send((from, message))))
             }

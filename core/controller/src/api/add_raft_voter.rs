@@ -2,7 +2,6 @@
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::{ApiError, split_result};
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::ErrorCode;
@@ -56,13 +55,6 @@ fn add_voter(
         return Err((ErrorCode::DUPLICATE_VOTER, why));
     }
 
-    // Below that level, a broker refuses to start with a list that lacks a voter.
-    if image.level() < FeatureLevel::BALANCER && !metadata.config().voters.contains_key(&broker) {
-        let why =
-            format!("Broker {broker} is not in --voters. Finish the upgrade of all brokers first.");
-        return Err((ErrorCode::UNSUPPORTED_VERSION, why));
-    }
-
     voter_upkeep::check_voters_may_change(metadata, node)?;
     if !voter_upkeep::has_all_metadata(metadata, node, broker, now) {
         let why = format!(
@@ -73,7 +65,5 @@ fn add_voter(
 
     let mut voters = image.voters().clone();
     voters.insert(broker, now);
-    let is_recorded = image.is_removed_voter(broker) || image.level() >= FeatureLevel::BALANCER;
-    let allowed = is_recorded.then_some(MetadataRecord::VoterAllowed { broker });
-    Ok(allowed.into_iter().chain([voter_upkeep::voters_are(metadata, voters)]).collect())
+    Ok(vec![MetadataRecord::VoterAllowed { broker }, voter_upkeep::voters_are(metadata, voters)])
 }

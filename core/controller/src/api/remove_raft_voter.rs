@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::{ApiError, split_result};
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::registered_broker::DirectoryId;
 use quipu_metadata::quorum::Quorum;
@@ -19,7 +18,7 @@ use quipu_protocol::wire::messages::remove_raft_voter::{
 };
 use quipu_step::request_context::RequestContext;
 
-use crate::{ActiveController, NodeView, feature_level, voter_upkeep};
+use crate::{ActiveController, NodeView, voter_upkeep};
 
 /// Handles RemoveRaftVoter.
 pub(crate) fn handle(
@@ -61,18 +60,6 @@ fn remove_voter(
     if voters.is_empty() {
         let why = format!("Broker {broker} is the only voter. Give another broker a vote first.");
         return Err((ErrorCode::INVALID_REQUEST, why));
-    }
-
-    if image.level() < FeatureLevel::RUNS {
-        let (_, silent) = feature_level::supported_by_all(metadata, controller);
-        let who = silent.map_or("a broker".to_string(), |id| format!("broker {id}"));
-        let why = format!(
-            "Removing a voter needs feature level {}, which {who} does not support, or the broker \
-             is down: upgrade it, or unregister it.",
-            FeatureLevel::RUNS
-        );
-
-        return Err((ErrorCode::UNSUPPORTED_VERSION, why));
     }
 
     voter_upkeep::check_voters_may_change(metadata, node)?;

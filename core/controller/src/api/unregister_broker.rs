@@ -11,11 +11,11 @@ use quipu_protocol::wire::messages::unregister_broker::{
 use quipu_step::log_line::Subject;
 use quipu_step::request_context::RequestContext;
 
-use crate::{ActiveController, feature_level};
+use crate::ActiveController;
 
 /// Handles UnregisterBroker (KIP-631).
 pub(crate) fn handle(
-    mut context: RequestContext,
+    context: RequestContext,
     metadata: &mut Metadata,
     controller: &mut ActiveController,
     request: &UnregisterBrokerRequest,
@@ -43,11 +43,7 @@ pub(crate) fn handle(
     let error_message = refusal.or(remaining_vote);
     let response = UnregisterBrokerResponse { error_code, error_message, ..Default::default() };
 
-    controller.decide_and_answer(context.reborrow(), metadata, records, response.into());
-
-    // The removed broker may have been the only one that does not support the next feature
-    // level.
-    feature_level::raise_feature_level(metadata, controller, context.step);
+    controller.decide_and_answer(context, metadata, records, response.into());
 }
 
 /// Returns the error of a standalone broker, at which no broker is registered.

@@ -11,11 +11,11 @@ use quipu_protocol::wire::messages::unregister_controller::{
 };
 use quipu_step::request_context::RequestContext;
 
-use crate::{ActiveController, feature_level};
+use crate::ActiveController;
 
 /// Handles UnregisterController.
 pub(crate) fn handle(
-    mut context: RequestContext,
+    context: RequestContext,
     metadata: &mut Metadata,
     controller: &mut ActiveController,
     request: &UnregisterControllerRequest,
@@ -24,11 +24,7 @@ pub(crate) fn handle(
     let (records, error_code, error_message) = split_result(decided);
     let response = UnregisterControllerResponse { error_code, error_message, ..Default::default() };
 
-    controller.decide_and_answer(context.reborrow(), metadata, records, response.into());
-
-    // The removed controller may have been the only node that does not support the next feature
-    // level.
-    feature_level::raise_feature_level(metadata, controller, context.step);
+    controller.decide_and_answer(context, metadata, records, response.into());
 }
 
 /// Decides the request. A node has one registration for both of its roles, so only that of a

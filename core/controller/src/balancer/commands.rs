@@ -10,7 +10,6 @@ use quipu_base::security::acl::{CLUSTER, Operation, ResourceType};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::balancer::state::BalancerRecord;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::BrokerId;
@@ -78,11 +77,8 @@ pub(crate) fn standings_for<'a>(
         return Err(invalid("This broker is a cluster by itself: it has no balancer.".into()));
     }
 
-    let standings = Standings::new(metadata.draft(), controller, now);
-    standings.filter(|it| it.image.level() >= FeatureLevel::BALANCER).ok_or_else(|| {
-        let why = "Not all brokers have a balancer yet: finish the upgrade first, and unregister \
-                   the brokers that are gone.";
-        (ErrorCode::UNSUPPORTED_VERSION, why.into())
+    Standings::new(metadata.draft(), controller, now).ok_or_else(|| {
+        (ErrorCode::NOT_CONTROLLER, "This broker is not the active controller.".into())
     })
 }
 

@@ -6,7 +6,6 @@ use quipu_base::config::balancer::{BALANCER, BalancerConfig, BalancerMode};
 use quipu_base::config::cordon::CORDONED_LOG_DIRS;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::balancer::state::BalancerRecord;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::time::Instant;
@@ -29,8 +28,7 @@ pub(crate) fn ask_if_due(
     let is_draining =
         || image.balancer().exclusions().values().any(|it| *it == Exclusion::Draining);
 
-    if image.level() < FeatureLevel::BALANCER
-        || image.balancer().mode(config) == BalancerMode::Off && !is_draining()
+    if image.balancer().mode(config) == BalancerMode::Off && !is_draining()
         || !image.is_active(broker)
         || metadata.is_controller_only(broker)
     {

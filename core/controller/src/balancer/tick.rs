@@ -5,7 +5,6 @@ use quipu_base::balancer::status::Amount;
 use quipu_base::config::balancer::{BalancerConfig, BalancerMode};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::balancer::state::{BalancerRecord, BalancerState};
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::Offset;
 use quipu_protocol::time::Instant;
@@ -33,8 +32,7 @@ pub(crate) fn next_deadline(metadata: &Metadata, controller: &ActiveController) 
         || !state.exclusions().is_empty()
         || !state.moves().is_empty();
 
-    let is_able = metadata.is_ready() && metadata.image().level() >= FeatureLevel::BALANCER;
-    (has_work && is_able).then_some(active.balancer.next_tick)
+    (has_work && metadata.is_ready()).then_some(active.balancer.next_tick)
 }
 
 /// Does what is due.

@@ -20,12 +20,9 @@ impl Coordinators {
         let group = group_of(&request).to_owned();
 
         let checked = match &request {
-            Request::JoinGroup(_) => Ok(()),
             Request::ShareGroupHeartbeat(_) => self.prepare_share_group(metadata, &group),
-            Request::StreamsGroupHeartbeat(r) => {
-                metadata.check_consumer_groups().and_then(|()| check_names(r))
-            }
-            _ => metadata.check_consumer_groups(),
+            Request::StreamsGroupHeartbeat(r) => check_names(r),
+            _ => Ok(()),
         };
         if let Err((code, why)) = checked {
             return node.reply(from.to, refusal(&request, code, &why));
@@ -54,7 +51,6 @@ impl Coordinators {
                        cleanup.policy=compact and compression.type=producer.";
             return Err((ErrorCode::INVALID_REQUEST, why.into()));
         }
-        metadata.check_consumer_groups()?;
 
         if topic.is_none() {
             self.events.push_back(Event::NeedsShareStateTopic);

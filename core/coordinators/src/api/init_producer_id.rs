@@ -18,14 +18,7 @@ impl Coordinators {
         request: InitProducerIdRequest,
     ) {
         if request.transactional_id.as_ref().is_some_and(|id| !id.is_empty()) {
-            return match node.metadata.check_transactions() {
-                Ok(()) => self.transaction_request(node, from, request.into()),
-                Err((code, why)) => {
-                    node.step
-                        .warn(format!("InitProducerId with a transactional id refused: {why}"));
-                    node.reply(from.to, init_failed(code));
-                }
-            };
+            return self.transaction_request(node, from, request.into());
         }
 
         // A producer that continues sends both its id and its epoch.

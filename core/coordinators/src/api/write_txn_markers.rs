@@ -7,7 +7,6 @@ use std::ops::Range;
 use quipu_base::caller::ReplyTo;
 use quipu_log::replica::Role;
 use quipu_metadata::cache::state_topic::StateTopic;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::{LogId, ProducerId};
 use quipu_protocol::producer_state::transactions::MarkerCheck;
 use quipu_protocol::record::commit_link::CommitLink;
@@ -130,8 +129,7 @@ impl Coordinators {
         }
 
         // Only the index of aborted transactions is built from the headers of markers.
-        let is_plain = marker.outcome == Outcome::Commit
-            && node.metadata.has_feature(FeatureLevel::PLAIN_BATCHES);
+        let is_plain = marker.outcome == Outcome::Commit;
         let now = node.step.corrected_wall.unwrap_or(node.step.now.wall);
         let batch = match links.get(&log) {
             Some(link) => marker.build_linked(now, link),

@@ -65,7 +65,7 @@ impl Coordinators {
         question: ShareStateRequest,
         asker: ShareRequester,
     ) -> bool {
-        if !node.metadata.is_ready() || node.metadata.check_consumer_groups().is_err() {
+        if !node.metadata.is_ready() {
             return false;
         }
         let Some(to) = self.coordinator_of(node.metadata, StateTopic::ShareState, group) else {

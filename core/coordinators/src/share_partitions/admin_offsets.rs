@@ -219,7 +219,6 @@ impl Coordinators {
                 vec![(r.group_id.clone(), ShareStateRequest::Delete(Some(topics.collect())))]
             }
             Api::AlterShareGroupOffsets(r) => {
-                node.metadata.check_consumer_groups().map_err(|(code, _)| code)?;
                 let created = groups.need_empty_share_group(node.step.now, &r.group_id)?;
                 let (starts, _) = offset_requests::altered(image, r);
                 self.carry_out(node, StateTopic::GroupOffsets, created);

@@ -204,7 +204,7 @@ impl FollowerSession {
 
         // Only records continue the answers in flight. Every other result is about the position
         // that the follower has sent.
-        found.answer.about = self.window.is_offered().then(|| match found.answer.news {
+        found.answer.about = Some(match found.answer.news {
             FetchResult::Records { .. } => held.expected_end(),
             _ => held.position.tip,
         });

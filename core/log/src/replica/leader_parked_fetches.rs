@@ -189,7 +189,7 @@ impl Serving {
             incarnation: session.incarnation,
             resync: false,
             partitions,
-            number: session.window.is_offered().then_some(number),
+            number: Some(number),
         })
     }
 

@@ -49,10 +49,8 @@ pub struct ReplicaFetch {
     pub gone: Vec<LogId>,
     /// The most record bytes that the answer should have.
     pub max_bytes: u32,
-    /// Set if the follower takes several answers without another fetch. It follows the message in
-    /// its frame, since version 7.
-    #[serde(skip)]
-    pub window: Option<Window>,
+    /// The answers that the follower has taken, and its room for more without another fetch.
+    pub window: Window,
 }
 
 /// A follower's acknowledgement of answers, and its room for more.
@@ -79,8 +77,8 @@ pub struct ReplicaAnswer<R> {
     pub resync: bool,
     /// The partitions with a new result, each at most once.
     pub partitions: Vec<(LogId, PartitionAnswer<R>)>,
-    /// In a window, the number of the answer. It counts from 1 after each fetch with all positions.
-    /// It follows the message in its frame, since version 7.
+    /// The number of the answer, unless it asks for all positions. It counts from 1 after each fetch
+    /// with those. It follows the message in its frame.
     #[serde(skip)]
     pub number: Option<u64>,
 }
@@ -105,9 +103,8 @@ pub struct PartitionAnswer<R> {
     pub epoch: LeaderEpoch,
     /// The result.
     pub news: FetchResult<R>,
-    /// In a window, the end of the follower's log that the result is about. Earlier answers may
-    /// have moved it beyond the position in the fetch. It follows the message in its frame, since
-    /// version 7.
+    /// The end of the follower's log that the result is about. Earlier answers may
+    /// have moved it beyond the position in the fetch. It follows the message in its frame.
     #[serde(skip)]
     pub about: Option<OffsetAndEpoch>,
 }

@@ -18,7 +18,7 @@ use crate::replica::messages::{
 /// leader: the correlation numbers of its fetches must never repeat.
 ///
 /// A fetch names only the partitions whose position has changed since the last answered fetch.
-/// After a timeout, a lost connection or a new partition, it names all of them. With a window, each
+/// After a timeout, a lost connection or a new partition, it names all of them. Each
 /// fetch also acknowledges the answers before it, and the leader sends further ones without waiting
 /// for that.
 #[derive(Clone, Debug)]
@@ -40,9 +40,9 @@ pub struct ReplicaFetcher {
     /// Whether a fetch has timed out since [`ReplicaFetcher::take_timeout`].
     has_timed_out: bool,
     is_paused: bool,
-    /// The bytes that the leader may have in flight, if it supports windows.
-    window_bytes: Option<u32>,
-    /// The numbered answers since the last fetch with all positions, if that offered a window.
+    /// The bytes that the leader may have in flight.
+    window_bytes: u32,
+    /// The numbered answers since the last fetch with all positions. `None` while one is due.
     answers: Option<Answers>,
 }
 
@@ -86,7 +86,7 @@ impl ReplicaFetcher {
             under_way: None,
             has_timed_out: false,
             is_paused: false,
-            window_bytes: None,
+            window_bytes: 0,
             answers: None,
         }
     }
@@ -134,12 +134,9 @@ impl ReplicaFetcher {
         self.is_paused = is_paused;
     }
 
-    /// Sets the record bytes that the leader may have in flight. With `None`, each fetch gets one
-    /// answer.
-    pub fn set_window(&mut self, bytes: Option<u32>) {
-        if std::mem::replace(&mut self.window_bytes, bytes).is_some() != bytes.is_some() {
-            self.start_over();
-        }
+    /// Sets the record bytes that the leader may have in flight.
+    pub fn set_window(&mut self, bytes: u32) {
+        self.window_bytes = bytes;
     }
 
     /// Returns whether a fetch has timed out since the last call.
@@ -172,10 +169,8 @@ impl ReplicaFetcher {
         self.last += 1;
         self.under_way = Some((self.last, now + self.limits.patience));
 
-        let window = self.window_bytes.map(|bytes| {
-            let answers = self.answers.get_or_insert(Answers { first_fetch: self.last, taken: 0 });
-            Window { taken: answers.taken, bytes }
-        });
+        let answers = self.answers.get_or_insert(Answers { first_fetch: self.last, taken: 0 });
+        let window = Window { taken: answers.taken, bytes: self.window_bytes };
         Some(ReplicaFetch {
             correlation: self.last,
             incarnation: self.incarnation,
@@ -260,15 +255,10 @@ impl ReplicaFetcher {
 
     /// Returns whether an answer belongs to the current fetches, and was not taken before.
     fn awaits<R>(&self, answer: &ReplicaAnswer<R>) -> bool {
-        match self.answers {
-            Some(Answers { first_fetch, taken }) => {
-                (first_fetch..=self.last).contains(&answer.correlation)
-                    && (answer.resync || answer.number > Some(taken))
-            }
-            None => self
-                .under_way
-                .is_some_and(|(number, _)| number != NONE && number == answer.correlation),
-        }
+        self.answers.is_some_and(|answers| {
+            (answers.first_fetch..=self.last).contains(&answer.correlation)
+                && (answer.resync || answer.number > Some(answers.taken))
+        })
     }
 
     /// Returns the flushed offsets and durable log starts that the leader does not know yet, to

@@ -1,9 +1,8 @@
 //! The answers that a leader has sent to one follower, and that the follower has not acknowledged
 //! yet.
 //!
-//! A follower that offers a [`Window`] gets further answers while earlier ones are in flight, so
-//! that a round trip limits neither latency nor throughput. Without one, each fetch gets one
-//! answer.
+//! Within its [`Window`], a follower gets further answers while earlier ones are in flight, so
+//! that a round trip limits neither latency nor throughput.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -29,9 +28,8 @@ const QUEUE_TIME: Duration = Duration::from_millis(500);
 /// The unacknowledged answers to one follower.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AnswerWindow {
-    /// The bytes that the follower allows in flight, or `None` if it takes one answer for each
-    /// fetch.
-    offered: Option<usize>,
+    /// The bytes that the follower allows in flight.
+    offered: usize,
     /// The most record bytes in one answer.
     answer_bytes: usize,
     in_flight: VecDeque<InFlight>,
@@ -63,10 +61,10 @@ impl AnswerWindow {
     pub(super) fn fetched(
         &mut self,
         now: Instant,
-        window: Option<Window>,
+        window: Window,
         answer_bytes: u32,
     ) -> BTreeMap<LogId, (u64, OffsetAndEpoch)> {
-        self.offered = window.map(|window| window.bytes as usize);
+        self.offered = window.bytes as usize;
         self.answer_bytes = answer_bytes as usize;
 
         let remembered = QUEUE_TIME.saturating_sub(now.since(self.acknowledged_at));
@@ -74,9 +72,9 @@ impl AnswerWindow {
             (self.recent_bytes as u128 * remembered.as_micros() / QUEUE_TIME.as_micros()) as usize;
         self.acknowledged_at = now;
 
-        let taken = window.map_or(self.last, |window| window.taken);
         let mut ends = BTreeMap::new();
-        while let Some(answer) = self.in_flight.pop_front_if(|answer| answer.number <= taken) {
+        while let Some(answer) = self.in_flight.pop_front_if(|answer| answer.number <= window.taken)
+        {
             self.in_flight_bytes -= answer.bytes;
             self.recent_bytes += answer.bytes;
             self.is_near = now.since(answer.sent_at) < PAUSE;
@@ -100,7 +98,7 @@ impl AnswerWindow {
             return None;
         }
 
-        let limit = self.offered?.min(self.answer_bytes + self.recent_bytes);
+        let limit = self.offered.min(self.answer_bytes + self.recent_bytes);
         let free = limit.saturating_sub(self.in_flight_bytes);
         (free > 0).then_some(free.min(self.answer_bytes))
     }
@@ -124,11 +122,6 @@ impl AnswerWindow {
     /// Returns whether every answer is acknowledged.
     pub(super) fn is_empty(&self) -> bool {
         self.in_flight.is_empty()
-    }
-
-    /// Returns whether the follower takes several answers for a fetch.
-    pub(super) fn is_offered(&self) -> bool {
-        self.offered.is_some()
     }
 
     /// Begins the next answer, and returns its number. No other answer begins until this one is

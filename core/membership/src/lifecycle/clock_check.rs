@@ -3,7 +3,6 @@
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::clock_check::ClockVerdict;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::time::{Now, Timestamp};
 use quipu_step::step_context::StepContext;
 
@@ -14,11 +13,9 @@ const VERDICT_BEATS: i64 = 20;
 
 impl Lifecycle {
     /// Returns whether records, producers and offsets may be deleted by their age now. A standalone
-    /// broker trusts its clock, since it has no other to compare with. So does a cluster during an
-    /// upgrade, while its active controller may not compare clocks yet.
+    /// broker trusts its clock, since it has no other to compare with.
     pub(crate) fn clock_is_trusted(&self, metadata: &Metadata, now: Now) -> bool {
-        let is_compared = self.clock.is_some() || metadata.image().level() > FeatureLevel::FIRST;
-        if metadata.is_alone() || !is_compared {
+        if metadata.is_alone() {
             return true;
         }
 

@@ -18,9 +18,6 @@ use crate::metadata_log::driver::drive_quorum;
 use crate::metadata_log::{MetadataLog, new_cluster, recovery_survey, vote_checks};
 use crate::{Event, Membership, forwarding};
 
-/// The first version of the brokers' protocol whose heartbeats contain reports.
-const REPORTS: u16 = 3;
-
 /// Sends the next heartbeat, or the request to be registered, and schedules the one after it.
 pub(crate) fn beat(
     metadata: &mut Metadata,
@@ -44,8 +41,10 @@ pub(crate) fn beat(
     }
 
     vote_checks::check_votes(metadata, replicas, membership, step);
-    if membership.lifecycle.cluster_id().is_none() {
-        // The metadata does not name the cluster yet.
+    if membership.lifecycle.cluster_id().is_none()
+        || metadata.draft().level() < FeatureLevel::OLDEST
+    {
+        // The metadata does not name the cluster yet, or its controller has yet to raise the level.
         return;
     }
 
@@ -89,9 +88,7 @@ pub(crate) fn beat(
 
 /// Sends this broker's settings, until the metadata has them.
 fn report_settings(metadata: &Metadata, membership: &mut Membership, step: &mut StepContext) {
-    let level = FeatureLevel::SAFEGUARDS;
     if membership.lifecycle.settings_recorded == Some(metadata.run())
-        || metadata.supports() < level
         || metadata.config().cluster.is_controller_only
     {
         return;
@@ -99,16 +96,10 @@ fn report_settings(metadata: &Metadata, membership: &mut Membership, step: &mut 
 
     let settings = BrokerSettings::new(metadata.config(), metadata.endpoints());
     let recorded = metadata.image().safeguards().settings.of(metadata.me());
-    let all_read = metadata.image().level() >= level;
-    let reads = |id| {
-        all_read
-            || id == metadata.me()
-            || membership.lifecycle.peers.reads(id, level.oldest_protocol())
-    };
 
     if metadata.is_registered() && recorded.is_some_and(|it| settings.clone().after(it) == *it) {
         membership.lifecycle.settings_recorded = Some(metadata.run());
-    } else if membership.metadata_log.known_controller().is_some_and(reads) {
+    } else {
         membership
             .send_to_controller(step, ToController::Settings(metadata.run(), settings.into()));
     }
@@ -124,12 +115,8 @@ impl Membership {
         replicas: &mut Replicas,
         step: &mut StepContext,
     ) {
-        if metadata.draft().level() >= FeatureLevel::RUNS {
-            // Writing the election state again gives the new run a number of its own.
-            drive_quorum(metadata, replicas, self, step, |quorum, _, _, out| {
-                quorum.keep_again(out)
-            });
-        }
+        // Writing the election state again gives the new run a number of its own.
+        drive_quorum(metadata, replicas, self, step, |quorum, _, _, out| quorum.keep_again(out));
 
         metadata.begin_run(Incarnation(incarnation(self.lifecycle.writes, step.draw())));
         self.lifecycle.marks = Marks::new(metadata.run().0);
@@ -150,20 +137,13 @@ fn heartbeat(metadata: &Metadata, lifecycle: &Lifecycle) -> Heartbeat {
     }
 }
 
-/// Returns the message for a heartbeat, with a report if the active controller supports it.
+/// Returns the message for a heartbeat, with its report.
 fn with_report(
     metadata: &Metadata,
     membership: &Membership,
     beat: Heartbeat,
     clock: Timestamp,
 ) -> ToController {
-    let reads = |id| id == metadata.me() || membership.lifecycle.peers.reads(id, REPORTS);
-    if metadata.supports() < FeatureLevel::RUNS
-        || !membership.metadata_log.known_controller().is_some_and(reads)
-    {
-        return ToController::Heartbeat(beat);
-    }
-
     let config = metadata.config();
     let voters = config.voters.keys().copied().filter(|_| !config.cluster.has_joined).collect();
     let mark = membership.lifecycle.marks.newest;

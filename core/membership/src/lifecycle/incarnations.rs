@@ -7,7 +7,6 @@
 
 use bytes::Bytes;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::registered_broker::MAX_RUNS;
 use quipu_metadata::quorum::{ElectionState, Quorum};
 use quipu_protocol::time::Instant;
@@ -58,13 +57,8 @@ pub(crate) fn mark_directory(
     let now = step.now.mono;
     let next = now.after_ms(metadata.config().cluster.mark_ms);
     let due = *membership.lifecycle.marks.due.get_or_insert(next);
-    let level = metadata.draft().level();
 
-    if now < due
-        || level < FeatureLevel::RUNS
-        || !metadata.is_registered()
-        || membership.lifecycle.marks.next.is_some()
-    {
+    if now < due || !metadata.is_registered() || membership.lifecycle.marks.next.is_some() {
         return;
     }
 
@@ -109,7 +103,7 @@ pub(crate) fn encode(election: &ElectionState, runs: &[u64]) -> Bytes {
     postcard::to_extend(runs, election.encode()).expect("plain values always encode").into()
 }
 
-/// Decodes the stored runs. There are none before feature level 2.
+/// Decodes the stored runs. The first release stored none.
 pub(crate) fn decode(kept: &Result<Option<Bytes>, BothSlotsDamaged>) -> Vec<u64> {
     let Ok(Some(bytes)) = kept else { return Vec::new() };
     let election =

@@ -1,6 +1,7 @@
 //! Why a log cannot be replayed, and why a broker refuses to start.
 
 use quipu_metadata::cache::features::NewerLevel;
+use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecordError;
 use quipu_metadata::cluster::snapshot::SnapshotError;
 use quipu_metadata::quorum::ElectionStateError;
@@ -97,6 +98,13 @@ pub(crate) enum StartRefusal {
          --voters and without --recover-quorum, beside a broker that has the metadata"
     )]
     MetadataNotCopied,
+    #[error(
+        "the cluster has feature level {level}, and broker {other} runs an older release: finish the \
+         upgrade to 1.0.0 first. Start this broker with 1.0.0, and install this release once the \
+         level is {oldest}. Or stop all brokers, and start them all with this release",
+        oldest = FeatureLevel::OLDEST
+    )]
+    UnfinishedUpgrade { level: FeatureLevel, other: BrokerId },
     #[error(transparent)]
     Newer(#[from] NewerLevel),
 }

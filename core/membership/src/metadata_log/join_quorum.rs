@@ -92,7 +92,7 @@ pub(crate) fn join(
     step.emit(Effect::OldestProtocol(metadata.image().level().oldest_protocol()));
 
     // These handshakes arrived before the metadata log was replayed.
-    for broker in Vec::from_iter(membership.lifecycle.peers.reading(0)) {
+    for broker in Vec::from_iter(membership.lifecycle.peers.ids()) {
         handshakes::validate_handshake(metadata, membership, step, broker);
     }
 

@@ -16,11 +16,13 @@ pub(crate) mod replay;
 pub(crate) mod skipped_epochs;
 pub(crate) mod snapshots;
 pub(crate) mod start_options;
+pub(crate) mod unfinished_upgrade;
 pub(crate) mod vote_checks;
 
 use bytes::Bytes;
 use quipu_metadata::quorum::Quorum;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch};
+use quipu_protocol::time::Instant;
 use quipu_storage::ops::{BothSlotsDamaged, Recovered, StateFile};
 
 use crate::metadata_log::recovery_state::Recovery;
@@ -51,6 +53,8 @@ pub(crate) struct MetadataLog {
     pub(crate) lost_votes: LostVotes,
     /// The heartbeats that may still come early, since this broker forms a new cluster.
     pub(crate) early_beats: u8,
+    /// When this node refuses to run, if it has caught up with a leader below the oldest feature level.
+    pub(crate) refuses_at: Option<Instant>,
 }
 
 impl MetadataLog {
@@ -69,6 +73,7 @@ impl MetadataLog {
             offered: None,
             lost_votes: LostVotes::default(),
             early_beats: 0,
+            refuses_at: None,
         }
     }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use quipu_base::config::BrokerConfig;
 use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::heartbeats::fence_together;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::records::{ConfigOwner, MetadataRecord};
@@ -145,23 +144,15 @@ impl Membership {
     }
 }
 
-/// Returns the records that protect the logs from metadata that may be older than they are. They
-/// need feature level 14, which all nodes that run support.
+/// Returns the records that protect the logs from metadata that may be older than they are.
 fn safeguards(
     image: &MetadataImage,
     config: &BrokerConfig,
     first_epoch: LeaderEpoch,
 ) -> Vec<MetadataRecord> {
-    let level = FeatureLevel::SAFEGUARDS;
-    let raise = (image.level() < level).then_some(MetadataRecord::FeatureLevelRaised { level });
-    let mut image = image.clone();
-
-    raise.iter().for_each(|record| image.apply(record));
-
     let runs: Vec<_> = image.brokers().iter().map(|(id, it)| (*id, it.incarnation)).collect();
-    let mut records = Vec::from_iter(raise);
+    let mut records = fence_together(&ControllerView { image, config }, &runs);
 
-    records.extend(fence_together(&ControllerView { image: &image, config }, &runs));
     records.push(MetadataRecord::LeaderEpochsRaised(first_epoch));
 
     // A longer retention may be among the changes that are lost.

@@ -48,11 +48,6 @@ pub(crate) enum Obstacle {
     NoMetadata,
     #[error("not all voters are copies")]
     NotAllCopies,
-    #[error(
-        "broker {0} runs an older release, which cannot say what metadata it has; start it with \
-         this release"
-    )]
-    OlderRelease(BrokerId),
 }
 
 /// Checks that no quorum can work, and that it is this node's turn. `nodes` has all that run.

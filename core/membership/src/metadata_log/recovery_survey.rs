@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::quorum::messages::Piece;
 use quipu_metadata::quorum::recovery_messages::{NodeState, RecoveryMessage};
 use quipu_metadata::quorum::snapshot_pieces::Gathering;
@@ -17,7 +16,7 @@ use quipu_step::step_context::StepContext;
 use crate::Membership;
 use crate::metadata_log::driver::drive_quorum;
 use crate::metadata_log::newer_observers::{awaited_by_copies, observers};
-use crate::metadata_log::recovery_state::{Obstacle, Recovery, may_recover};
+use crate::metadata_log::recovery_state::{Recovery, may_recover};
 use crate::metadata_log::snapshots::Kept;
 use crate::metadata_log::{recovery_decision, snapshots};
 
@@ -48,18 +47,14 @@ pub(crate) fn advance(
     survey.nodes.retain(|_, (at, _)| now < at.after_ms(fresh_ms));
     survey.nodes.insert(metadata.me(), (now, own));
 
-    let protocol = FeatureLevel::SAFEGUARDS.oldest_protocol();
-    for node in membership.lifecycle.peers().reading(protocol) {
+    for node in membership.lifecycle.peers().ids() {
         send(step, node, RecoveryMessage::DescribeNode);
     }
 
     let mut nodes: BTreeMap<BrokerId, NodeState> =
         survey.nodes.iter().map(|(id, (_, state))| (*id, *state)).collect();
 
-    // An older release cannot answer. It objects at its handshake if it knows a newer run.
-    let peers = membership.lifecycle.peers();
-    let expected = observers(metadata, quorum.voters())
-        .filter(|id| peers.get(*id).is_none_or(|peer| peer.protocol >= protocol));
+    let expected = observers(metadata, quorum.voters());
     let awaited = awaited_by_copies(quorum.voters(), expected, &nodes);
 
     if !awaited.is_empty() {
@@ -73,11 +68,7 @@ pub(crate) fn advance(
         return;
     }
 
-    let verdict = match membership.lifecycle.peers().first_below(protocol) {
-        Some(node) => Err(Obstacle::OlderRelease(node)),
-        None => may_recover(metadata.me(), quorum.voters(), &nodes),
-    };
-    if let Err(obstacle) = verdict {
+    if let Err(obstacle) = may_recover(metadata.me(), quorum.voters(), &nodes) {
         if survey.obstacle.replace(obstacle) != Some(obstacle) && own.is_told_to_recover {
             step.warn(format!("--recover-quorum leaves the quorum as it is: {obstacle}"));
         }

@@ -5,7 +5,6 @@
 //! and the later restore has the later ones.
 
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::LeaderEpoch;
@@ -53,11 +52,9 @@ impl Membership {
         }
 
         metadata.complete_draft();
-        let image = metadata.draft();
-        let epoch = self.metadata_log.skip.beyond(newest_leader_epoch(image));
+        let epoch = self.metadata_log.skip.beyond(newest_leader_epoch(metadata.draft()));
 
-        (image.level() >= FeatureLevel::SAFEGUARDS)
-            .then_some(MetadataRecord::LeaderEpochsSkipped(epoch))
+        Some(MetadataRecord::LeaderEpochsSkipped(epoch))
     }
 }
 

@@ -10,7 +10,6 @@ use quipu_protocol::time::Instant;
 
 use crate::Metadata;
 use crate::cluster::broker_settings::AuthorizerMode;
-use crate::cluster::features::FeatureLevel;
 
 impl Metadata {
     /// Returns the rights of a client by the committed ACLs.
@@ -40,8 +39,7 @@ impl Metadata {
 
     /// Returns whether the lease on the ACLs was granted more than so many milliseconds ago.
     pub fn is_lease_older(&self, now: Instant, ms: i64) -> bool {
-        let can_have_acls =
-            self.config.security.has_authorizer && self.image().level() >= FeatureLevel::SECURITY;
-        can_have_acls && self.acl_lease.is_some_and(|since| since.after_ms(ms) <= now)
+        self.config.security.has_authorizer
+            && self.acl_lease.is_some_and(|since| since.after_ms(ms) <= now)
     }
 }

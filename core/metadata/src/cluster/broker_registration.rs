@@ -13,7 +13,6 @@ use quipu_protocol::wire::error::ErrorCode;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::features::FeatureLevel;
 use crate::cluster::leader_selection::Lost;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::records::MetadataRecord;
@@ -152,11 +151,6 @@ enum ControllerRoleError {
          start it as a broker, and run `quipu cluster reassign --from {node}` first."
     )]
     HoldsReplica { node: BrokerId, topic: String, index: i32 },
-    #[error(
-        "A node with process.roles=controller waits until all brokers run a release that supports \
-         it."
-    )]
-    NotSupportedYet,
 }
 
 /// Checks that a node may register as a dedicated controller.
@@ -169,12 +163,6 @@ fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), Con
         view.image.partitions().find(|(.., state)| state.replicas.contains(&node))
     {
         return Err(ControllerRoleError::HoldsReplica { node, topic: topic.name.clone(), index });
-    }
-
-    if view.image.level() < FeatureLevel::ROLES
-        && !nodes.values().all(Registration::is_controller_only)
-    {
-        return Err(ControllerRoleError::NotSupportedYet);
     }
 
     Ok(())

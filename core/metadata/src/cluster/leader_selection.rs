@@ -34,12 +34,6 @@ pub struct ChangeContext<'a> {
     pub election: Election,
     /// The replica that has lost records, if there is one.
     pub lost: Option<Lost>,
-    /// Whether a replica outside the ISR leads only after a comparison of the logs
-    /// ([`Election::Chosen`]).
-    pub compares_logs: bool,
-    /// Whether a replication factor is lowered only once the replicas that stay have read their logs.
-    /// A replica that is added has checked every record that it has copied.
-    pub checks_staying: bool,
 }
 
 /// A replica that has lost records that it had acknowledged.
@@ -99,7 +93,9 @@ pub fn change(
     mut target: Target,
     context: &ChangeContext<'_>,
 ) -> Option<PartitionChange> {
-    let may_complete = !(context.checks_staying && lowers_factor(&target.adding, &target.removing));
+    // A replication factor is lowered only once the replicas that stay have read their logs. A
+    // replica that is added has checked every record that it has copied.
+    let may_complete = !lowers_factor(&target.adding, &target.removing);
     if may_complete {
         target.complete();
     }
@@ -217,7 +213,7 @@ fn awaits_comparison(
     let has_candidate = next.elr.iter().any(|b| (context.acceptable)(*b))
         || last_leader(state, next, context).is_some();
 
-    context.compares_logs && next.replicas.len() > 1 && next.isr.is_empty() && has_candidate
+    next.replicas.len() > 1 && next.isr.is_empty() && has_candidate
 }
 
 /// Returns the last known leader if it is back and no replica has all committed records any more.

@@ -62,10 +62,9 @@ pub enum Condition {
     /// point names.
     Offline,
     /// The broker has crashed, and the log has lost records that were synced, up to this offset.
-    /// Since version 8.
     Damaged(Offset),
     /// The log is in a copied or restored directory. It may lack any records without a sign, so it
-    /// confirms no other log. Since version 15.
+    /// confirms no other log.
     Copied,
 }
 

@@ -7,7 +7,6 @@ use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::error::ErrorCode;
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::leader_selection::Target;
 use crate::cluster::partition::PartitionState;
@@ -94,7 +93,7 @@ pub fn reassign(
     let behind = behind.filter(|b| !state.isr.contains(b));
     let dropped: Vec<BrokerId> =
         state.isr.iter().copied().chain(behind).filter(|b| !left(b)).collect();
-    if dropped.is_empty() || view.image.level() < FeatureLevel::SAFEGUARDS {
+    if dropped.is_empty() {
         return Ok(record);
     }
     Ok(view.change(place, keep_until_checked(target, state, &dropped), None, Movement::default()))

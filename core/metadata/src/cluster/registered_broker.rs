@@ -17,13 +17,16 @@ pub fn incarnation(number: u32, random: u64) -> u64 {
 /// The most runs and marks that a data directory stores. It forgets the oldest ones.
 pub const MAX_RUNS: usize = 200;
 
+/// The mark of a registration whose run was never stored in its directory. No directory lacks it.
+pub const NO_MARK: u64 = 0;
+
 /// Returns whether a directory that stores these runs and marks has never had `mark`. They grow
 /// with time, so one that is below a full list may be forgotten: a node that was away for long
 /// knows no other.
 pub fn lacks_mark(runs: &[u64], mark: u64) -> bool {
     let may_be_forgotten = runs.len() >= MAX_RUNS && mark < runs[0];
 
-    !may_be_forgotten && !runs.contains(&mark)
+    mark != NO_MARK && !may_be_forgotten && !runs.contains(&mark)
 }
 
 /// The address of one of a broker's listeners, for clients.

@@ -7,7 +7,6 @@ use quipu_base::config::min_isr::MinIsr;
 use quipu_base::config::{BrokerConfig, TopicConfig};
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, TopicId};
 
-use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::leader_selection;
 use crate::cluster::leader_selection::{ChangeContext, Election, Lost, Target};
@@ -61,8 +60,6 @@ impl<'a> ControllerView<'a> {
             min_isr,
             election: election.unwrap_or(online),
             lost: movement.lost,
-            checks_staying: self.image.level() >= FeatureLevel::SAFEGUARDS,
-            compares_logs: self.image.level() >= FeatureLevel::COMPARED_LOGS,
         };
 
         let change = leader_selection::change(state, target, &context)?;
@@ -157,8 +154,7 @@ impl<'a> ControllerView<'a> {
         }
 
         let another = |b: &BrokerId| *b != broker && self.image.is_active(*b);
-        let may_elect =
-            state.leader == Some(broker) && self.image.level() >= FeatureLevel::COMPARED_LOGS;
+        let may_elect = state.leader == Some(broker);
         let has_successor =
             state.isr.iter().any(another) || may_elect && state.elr.iter().any(another);
         if !has_successor {

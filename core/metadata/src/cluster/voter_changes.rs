@@ -8,6 +8,9 @@ use quipu_protocol::ids::BrokerId;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::MetadataImage;
 
+/// The level from which on the image has the added voters. Every release must replay older records alike.
+const ADDED_VOTERS_LEVEL: FeatureLevel = FeatureLevel(12);
+
 impl MetadataImage {
     /// Returns whether an operator has removed this voter.
     pub fn is_removed_voter(&self, broker: BrokerId) -> bool {
@@ -32,7 +35,7 @@ impl MetadataImage {
 
     pub(super) fn voter_allowed(&mut self, broker: BrokerId) {
         self.removed_voters.remove(&broker);
-        if self.level >= FeatureLevel::BALANCER {
+        if self.level >= ADDED_VOTERS_LEVEL {
             self.added_voters.insert(broker);
         }
     }

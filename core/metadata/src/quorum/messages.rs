@@ -74,8 +74,8 @@ pub struct Fetch {
 }
 
 impl Fetch {
-    /// The flushed offset of a node that must not be part of a majority yet. To a leader of an
-    /// earlier release, it is an offset that commits nothing.
+    /// The flushed offset of a node that must not be part of a majority yet. As an offset, it commits
+    /// nothing.
     pub const NOT_COUNTED: Offset = Offset(-1);
 }
 

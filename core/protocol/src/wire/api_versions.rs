@@ -41,34 +41,18 @@ pub fn features(broker: &Itself) -> [Feature; 8] {
     let level = |level: u16| i16::try_from(level).unwrap_or(i16::MAX);
     [
         Feature { name: "eligible.leader.replicas.version", min: 0, max: 1, level: 1 },
-        // The group protocols come with the same feature level as transactions.
-        Feature { name: "group.version", min: 0, max: 1, level: broker.transactions.into() },
+        Feature { name: "group.version", min: 0, max: 1, level: 1 },
         Feature { name: "kraft.version", min: 0, max: 1, level: 1 },
-        Feature {
-            name: "metadata.version",
-            min: KAFKA_4_3,
-            max: KAFKA_4_4,
-            level: if broker.kafka_4_4 { KAFKA_4_4 } else { KAFKA_4_3 },
-        },
+        Feature { name: "metadata.version", min: KAFKA_4_3, max: KAFKA_4_4, level: KAFKA_4_4 },
         Feature {
             name: "quipu.feature.level",
             min: 1,
             max: level(broker.supported_level),
             level: level(broker.feature_level),
         },
-        Feature {
-            name: "share.version",
-            min: 0,
-            max: WITH_DEAD_LETTERS,
-            level: if broker.dead_letters { WITH_DEAD_LETTERS } else { broker.transactions.into() },
-        },
-        Feature { name: "streams.version", min: 0, max: 1, level: broker.transactions.into() },
-        Feature {
-            name: "transaction.version",
-            min: 0,
-            max: NEW_EPOCH_EACH,
-            level: if broker.transactions { NEW_EPOCH_EACH } else { 0 },
-        },
+        Feature { name: "share.version", min: 0, max: WITH_DEAD_LETTERS, level: WITH_DEAD_LETTERS },
+        Feature { name: "streams.version", min: 0, max: 1, level: 1 },
+        Feature { name: "transaction.version", min: 0, max: NEW_EPOCH_EACH, level: NEW_EPOCH_EACH },
     ]
 }
 
@@ -89,7 +73,6 @@ pub fn answer(version: i16, request: &ApiVersionsRequest, broker: &Itself) -> Ap
 
     // Before version 4, Java clients fail on a feature whose lowest level is 0 (KAFKA-17011).
     let shown = features(broker).into_iter().filter(|feature| version >= 4 || feature.min > 0);
-    let in_force = features(broker).into_iter().filter(|feature| feature.level > 0);
     let supported = |f: Feature| SupportedFeatureKey {
         name: f.name.to_owned(),
         min_version: f.min,
@@ -104,10 +87,9 @@ pub fn answer(version: i16, request: &ApiVersionsRequest, broker: &Itself) -> Ap
 
     ApiVersionsResponse {
         supported_features: shown.map(supported).collect(),
-        finalized_features: in_force.map(finalized).collect(),
-        // Of two responses, clients use the one with the later epoch. In a cluster,
-        // transaction.version rises only with the feature level, so the level can serve as the
-        // epoch.
+        finalized_features: features(broker).map(finalized).into(),
+        // Of two responses, clients use the one with the later epoch. Only the feature level
+        // changes, so it can serve as the epoch.
         finalized_features_epoch: i64::from(broker.feature_level),
         ..response
     }
@@ -237,7 +219,7 @@ mod tests {
     }
 
     fn broker() -> Itself {
-        Itself { feature_level: 1, supported_level: 2, ..Itself::default() }
+        Itself { feature_level: 1, supported_level: 2 }
     }
 
     #[test]
@@ -253,7 +235,7 @@ mod tests {
     #[test]
     fn the_level_in_force_is_told_beside_the_supported_ones_once_it_is_known() {
         let told = answer(4, &software("a", "1"), &broker());
-        let level = &told.finalized_features[3];
+        let level = &told.finalized_features[4];
         let levels = &told.supported_features[4];
         assert_eq!((level.name.as_str(), level.max_version_level), ("quipu.feature.level", 1));
         assert_eq!(

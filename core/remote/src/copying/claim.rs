@@ -5,15 +5,8 @@
 
 use quipu_base::config::remote::REMOTE_URL;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::BrokerId;
 use quipu_storage::remote::owner::Claim;
-
-/// Returns whether the metadata has the state of the store. During an upgrade it has not, and nothing
-/// is deleted.
-pub(crate) fn has_store_state(metadata: &Metadata) -> bool {
-    metadata.has_feature(FeatureLevel::SAFEGUARDS)
-}
 
 /// Returns the URL of this broker's store, unless it is a dedicated controller.
 pub(crate) fn own_url(metadata: &Metadata) -> Option<&str> {
@@ -45,7 +38,7 @@ pub(crate) fn of(metadata: &Metadata) -> Option<Claim> {
     let mut claim = catalog.claim()?;
 
     let Some(stored) = &catalog.store.stored else {
-        let may_claim = claim.has_objects || !has_store_state(metadata) || is_usual(metadata, url);
+        let may_claim = claim.has_objects || is_usual(metadata, url);
         return may_claim.then_some(claim);
     };
 

@@ -12,7 +12,6 @@ use quipu_protocol::time::{Now, Timestamp};
 use quipu_replicas::{Replica, Replicas, purpose};
 use quipu_step::step_context::StepContext;
 
-use crate::copying::claim::has_store_state;
 use crate::copying::copy_progress::Mark;
 use crate::copying::upload_plan::{Source, local_retention};
 use crate::copying::{claim, repairs, retention};
@@ -44,7 +43,7 @@ pub(crate) fn visit(
     let source = Source::of(metadata, replicas, &replica.log);
     let led = review(metadata, remote, replica, source.as_ref(), now);
     let change = match source.filter(|it| Some(it.remote.purpose) == wanted) {
-        Some(source) => next_change(metadata, &source, led, now),
+        Some(source) => next_change(&source, led, now),
         None => change_of_purpose(metadata, replica, wanted, now),
     };
 
@@ -62,7 +61,7 @@ pub(crate) fn visit(
     }
 
     remote.problems.set_lacking(step, replica, repairs::describe(&source, led));
-    if source.is_unknown_to_store(metadata) {
+    if source.is_unknown_to_store() {
         remote.uploads.unknown.insert(log);
     } else if !std::mem::replace(&mut led.is_queued, true) {
         remote.uploads.queue.push_back(log);
@@ -124,13 +123,8 @@ fn review<'a>(
 }
 
 /// Returns the change that notes a gap of a tier, or that begins to rewrite a copy.
-fn next_change(
-    metadata: &Metadata,
-    source: &Source<'_>,
-    led: &LedLog,
-    now: Timestamp,
-) -> Option<RemoteChange> {
-    if source.remote.leaves_gap_to(source.local) && has_store_state(metadata) {
+fn next_change(source: &Source<'_>, led: &LedLog, now: Timestamp) -> Option<RemoteChange> {
+    if source.remote.leaves_gap_to(source.local) {
         return Some(RemoteChange::Skip { to: source.local.start(), is_forgotten: true });
     }
 
@@ -181,8 +175,8 @@ fn due_start(
     let Source { remote, local, config, .. } = *source;
     // The age and the size of the records in a gap are unknown until a sweep has searched for them.
     let is_unsearched = |lack: Lack| lack.segment.is_none() && !lack.is_searched;
-    let has_unknown_records = has_store_state(metadata)
-        && (remote.leaves_gap_to(local) || source.catalog.lacks(local.id()).any(is_unsearched));
+    let has_unknown_records =
+        remote.leaves_gap_to(local) || source.catalog.lacks(local.id()).any(is_unsearched);
 
     let by_retention = match remote.purpose {
         Purpose::Copy => return local.start(),

@@ -24,7 +24,6 @@ use quipu_storage::remote::owner::Claim;
 use quipu_storage::remote::store::RemoteError;
 
 use crate::copying::claim;
-use crate::copying::claim::has_store_state;
 use crate::copying::problems::Work;
 use crate::{Job, Manifests, Remote, Stage};
 
@@ -68,9 +67,7 @@ impl Manifests {
         let is_clear =
             self.has_looked(metadata) && !self.looked.and_then(|it| it.1).is_some_and(is_ahead);
 
-        // Until the upgrade ends, the metadata cannot say whether the whole cluster is a copy.
-        let may_be_copy = self.began_on_copy && !has_store_state(metadata);
-        image.remote().store.read_only.is_none() && is_clear && !may_be_copy
+        image.remote().store.read_only.is_none() && is_clear
     }
 
     pub(crate) fn has_looked(&self, metadata: &Metadata) -> bool {
@@ -135,7 +132,7 @@ impl Remote {
         let store = &metadata.image().remote().store;
         let turn = self.turn(metadata, step.now);
         let needs_look = store.read_only.is_none()
-            && (store.stored.is_some() || !has_store_state(metadata))
+            && store.stored.is_some()
             && !self.manifests.has_looked(metadata);
         let look = needs_look.then(|| self.manifests.next_attempt(metadata, true));
 
@@ -174,7 +171,7 @@ impl Remote {
         self.problems.succeeded(step, Work::Looks);
 
         // Only the controller can tell whether this broker merely lags.
-        if let Some(id) = newest.filter(|_| has_store_state(metadata)) {
+        if let Some(id) = newest {
             self.proposals.add_for_store(metadata, StoreChange::Ahead(id));
         }
 
@@ -182,7 +179,7 @@ impl Remote {
         if !is_for_manifest || !self.manifests.allow_writing(metadata) {
             self.manifests.has_failed = false;
             self.manifests.end_attempt(step.now.mono);
-        } else if has_store_state(metadata) {
+        } else {
             let after = catalog.store.announced.map(|announced| announced.number);
             let fences = !self.sweeps.is_running && !self.proposals.has_replacements();
             let announcement =
@@ -191,8 +188,6 @@ impl Remote {
             self.sweeps.is_fenced = false;
             self.manifests.stage = Stage::Announcing { after, fences };
             self.proposals.add_for_store(metadata, announcement);
-        } else {
-            self.put_manifest(metadata, step, catalog.manifests.at(metadata.position().0), false);
         }
     }
 
@@ -208,9 +203,7 @@ impl Remote {
         self.problems.succeeded(step, Work::Manifests);
         self.problems.succeeded(step, Work::TakeOver);
 
-        if !matches!(&result, StoreChange::Stored(stored) if stored.id.stamp.is_none()) {
-            self.proposals.add_for_store(metadata, result);
-        }
+        self.proposals.add_for_store(metadata, result);
     }
 
     /// Handles a look, a manifest or a take-over that has failed.
@@ -233,7 +226,6 @@ impl Remote {
         let stored_to = catalog.stored_position();
 
         let is_due = match catalog.store.read_only {
-            _ if !has_store_state(metadata) => is_keeper && config.upload_interval_ms.is_some(),
             Some(read_only) => read_only.take_over.is_some(),
             None => {
                 stored_to < Some(self.manifests.changed_to)
@@ -247,7 +239,7 @@ impl Remote {
 
         let is_first = stored_to.is_none() || catalog.store.read_only.is_some();
         let is_urgent = is_first || stored_to < Some(self.manifests.urgent_to);
-        let own = self.manifests.next_attempt(metadata, is_urgent && has_store_state(metadata));
+        let own = self.manifests.next_attempt(metadata, is_urgent);
 
         let periods = if is_first { 0 } else { PATIENCE_PERIODS };
         let patience_ms = config.period_ms().saturating_mul(periods).saturating_add(PATIENCE_MS);
@@ -274,8 +266,7 @@ impl Remote {
             deletions: image.remote().times_given_up(),
             changes: image.remote().store.rule_changes,
         };
-        let stamp = has_store_state(metadata).then_some(stamp);
-        let id = ManifestId { generation: claim.owner.generation, number, stamp };
+        let id = ManifestId { generation: claim.owner.generation, number, stamp: Some(stamp) };
 
         let restore_point = image.restore_point(head);
         if restore_point.is_none() && image.remote().store.restore_point().is_some() {

@@ -6,7 +6,6 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cluster::remote::store_state::{Cause, ReadOnly};
 use quipu_protocol::time::Now;
 
-use crate::copying::claim::has_store_state;
 use crate::{Remote, RemoteCounts};
 
 /// Returns the age of the restore point in milliseconds, if the cluster makes copies and has one.
@@ -23,9 +22,7 @@ fn lateness(metadata: &Metadata, remote: &Remote, now: Now) -> Option<Problem> {
     let late_ms = late_after_ms(interval_ms);
     let age_ms = restore_point_age_ms(metadata, now);
 
-    let is_late = has_store_state(metadata)
-        && age_ms.is_none_or(|ms| ms > late_ms)
-        && now.mono > remote.began.after_ms(late_ms);
+    let is_late = age_ms.is_none_or(|ms| ms > late_ms) && now.mono > remote.began.after_ms(late_ms);
     is_late.then_some(Problem::RestorePointOld { age_ms, interval_ms })
 }
 

@@ -4,7 +4,6 @@ use std::ops::Bound;
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::delta::MetadataDelta;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::remote::catalog::RemoteRecord;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
@@ -13,7 +12,6 @@ use quipu_replicas::{Replicas, purpose};
 use quipu_step::peer::message::ToController;
 use quipu_step::step_context::StepContext;
 
-use crate::copying::claim::has_store_state;
 use crate::copying::{claim, leader, proposals};
 use crate::{Job, Remote};
 
@@ -137,7 +135,7 @@ impl Remote {
         self.continue_manifest(metadata, step);
         self.upkeep_at = None;
 
-        if has_store_state(metadata) && !metadata.config().cluster.is_controller_only {
+        if !metadata.config().cluster.is_controller_only {
             self.report_standing(metadata);
         }
         if !claim::is_keeper(metadata) {
@@ -159,7 +157,6 @@ impl Remote {
         }
 
         let lacks_owner = metadata.config().remote.has_store
-            && metadata.has_feature(FeatureLevel::REMOTE_STORAGE)
             && metadata.image().remote().owner.is_none()
             && self.proposals.retry_at.is_none();
         proposals::send(metadata, self, step, lacks_owner);

@@ -13,8 +13,6 @@ use quipu_protocol::ids::Offset;
 use quipu_protocol::time::Timestamp;
 use quipu_replicas::Replicas;
 
-use crate::copying::claim::has_store_state;
-
 /// A partition that is led here, as its uploads see it.
 #[derive(Clone, Copy)]
 pub(crate) struct Source<'a> {
@@ -68,12 +66,11 @@ impl<'a> Source<'a> {
     }
 
     /// Returns whether the first upload waits for a manifest that has the log's name, configs and start.
-    pub(crate) fn is_unknown_to_store(&self, metadata: &Metadata) -> bool {
+    pub(crate) fn is_unknown_to_store(&self) -> bool {
         let remote = self.remote;
         let known_from = if remote.segments.is_empty() { remote.changed_at } else { Offset(0) };
 
-        has_store_state(metadata)
-            && self.catalog.stored_position().is_none_or(|end| end <= known_from)
+        self.catalog.stored_position().is_none_or(|end| end <= known_from)
     }
 
     pub(crate) fn is_compacted_copy(&self) -> bool {

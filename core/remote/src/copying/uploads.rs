@@ -15,7 +15,6 @@ use quipu_storage::remote::shared::MOST_PARTS;
 use quipu_storage::remote::store::{RemoteError, RemoteResult};
 use quipu_storage::remote::upload::{Upload, Uploaded};
 
-use crate::copying::claim::has_store_state;
 use crate::copying::problems::Work;
 use crate::copying::repairs;
 use crate::copying::upload_plan::Source;
@@ -266,7 +265,7 @@ impl Remote {
         let source = Source::of(metadata, replicas, &replica.log)?;
         if source.remote.is_lacking_in(source.local)
             || led.is_compacted_ahead
-            || source.is_unknown_to_store(metadata)
+            || source.is_unknown_to_store()
         {
             return None;
         }
@@ -277,7 +276,7 @@ impl Remote {
         let range = first.or_else(|| source.next_range(led.copy_to, now)).or(repair)?;
 
         let expected = source.expected_bytes(&range);
-        let is_small = expected < source.store.small_bytes() && has_store_state(metadata);
+        let is_small = expected < source.store.small_bytes();
         let most =
             if is_small { 2 * source.store.small_bytes() } else { source.store.object_bytes };
         let id = SegmentId {
@@ -298,9 +297,7 @@ impl Remote {
 
         let is_at_damage = led.unreadable_at == Some(id.base) && id.base == source.remote.end;
         Some(match () {
-            () if is_at_damage && source.is_beyond_repair && has_store_state(metadata) => {
-                Planned::FindIntact(upload)
-            }
+            () if is_at_damage && source.is_beyond_repair => Planned::FindIntact(upload),
             () if is_small => Planned::Small(upload, expected),
             () => Planned::Upload(upload),
         })

@@ -13,7 +13,6 @@
 use quipu_base::config::remote::compaction_lag_ms;
 use quipu_log::log::cleanable_range::{Cleanable, CompactionRules};
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::{LogDirId, LogId, Offset};
 use quipu_protocol::time::Instant;
 use quipu_step::interface::Effect;
@@ -152,9 +151,7 @@ impl Replicas {
     pub(crate) fn begin_compaction(&mut self, metadata: &Metadata, step: &mut StepContext) {
         let Some((log, part)) = self.compactions.best.take() else { return };
 
-        // Every broker of the cluster must be able to read the gaps that compaction leaves.
-        let supports_gaps = metadata.has_feature(FeatureLevel::GAPS);
-        let allowed = metadata.config().cleaner.enabled && supports_gaps && step.is_clock_trusted;
+        let allowed = metadata.config().cleaner.enabled && step.is_clock_trusted;
         let is_idle = self.compactions.current.is_none() && !self.moves.is_copying(log);
         let Some(partition) = self.partitions.get(&log).filter(|_| allowed && is_idle) else {
             return;

@@ -3,14 +3,12 @@
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::compaction_watermarks::CompactedLog;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::{LogId, Offset};
 use quipu_step::peer::message::ToController;
 
 use crate::Replicas;
 
-/// Returns the offset below which compaction may remove tombstones and markers. While some
-/// brokers have a release without watermarks, it removes none.
+/// Returns the offset below which compaction may remove tombstones and markers.
 pub(crate) fn removable_below(metadata: &Metadata, log: LogId) -> Offset {
     let image = metadata.image();
     let replicated =
@@ -22,7 +20,7 @@ pub(crate) fn removable_below(metadata: &Metadata, log: LogId) -> Offset {
 /// Reports those of `slice` that are compacted beyond their watermarks. This is repeated until
 /// the watermarks rise.
 pub(crate) fn report_compactions(metadata: &Metadata, replicas: &mut Replicas, slice: &[LogId]) {
-    if metadata.image().level() < FeatureLevel::COMPACTION_WATERMARKS {
+    if metadata.is_alone() {
         return;
     }
 

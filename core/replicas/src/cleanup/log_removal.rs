@@ -5,8 +5,7 @@ use quipu_log::replica::Role;
 use quipu_log::replica::log_copy::LogCopy;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::image::MetadataImage;
-use quipu_metadata::cluster::partition::PartitionState;
-use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, TopicId};
+use quipu_protocol::ids::{LeaderEpoch, LogId, TopicId};
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
 use quipu_storage::ops::StoreOp;
@@ -36,7 +35,7 @@ pub(crate) enum Doubt {
     #[error("it is offline, so it cannot be compared with the other replicas")]
     Offline,
     #[error(
-        "it was removed during an upgrade, when nothing checks that the remaining replicas are \
+        "an earlier release may have removed it, without a check that the remaining replicas are \
          intact"
     )]
     NotChecked,
@@ -53,8 +52,6 @@ pub(crate) struct Contents {
     pub(crate) is_offline: bool,
     /// Whether an operator may have put them here.
     pub(crate) is_unrecorded: bool,
-    /// See [`successors`].
-    pub(crate) successors: Option<Vec<BrokerId>>,
 }
 
 impl Contents {
@@ -73,7 +70,6 @@ impl Contents {
             compared_in: is_compared.then_some(replica.epoch),
             is_offline: replica.is_offline(),
             is_unrecorded: replica.is_unrecorded,
-            successors: replica.successors.clone(),
         }
     }
 
@@ -91,8 +87,6 @@ impl Contents {
     /// Proves that the other brokers have taken these records over.
     pub(crate) fn prove_reassigned(&self, image: &MetadataImage, log: LogId) -> Proof {
         let state = image.partition(log).ok_or(Doubt::UnknownPartition)?;
-        let stays = |broker: &BrokerId| state.replicas.contains(broker);
-        let is_succeeded = self.successors.as_ref().is_none_or(|all| all.iter().any(stays));
 
         match self.last_epoch {
             _ if self.is_offline => Err(Doubt::Offline),
@@ -101,33 +95,15 @@ impl Contents {
             Some(last) if last >= state.leader_epoch => Err(Doubt::NewerThanMetadata),
             Some(_) if self.may_be_left_behind(image, log) => Err(Doubt::NotCompared),
             Some(_) if state.isr.is_empty() => Err(Doubt::NoCompleteReplica),
-            Some(_) if !is_succeeded => Err(Doubt::NotChecked),
             Some(_) => Ok(Deletion::Reassigned),
         }
     }
 }
 
-/// Returns the replicas of which one must stay before that of `me` may be deleted: those that are
-/// copying the log, or those that it is still being copied from. From feature level 14 on there is
-/// no such need, because the controller has the replicas that stay checked.
-pub(crate) fn successors(
-    image: &MetadataImage,
-    state: &PartitionState,
-    me: BrokerId,
-) -> Option<Vec<BrokerId>> {
-    if image.level() >= FeatureLevel::SAFEGUARDS {
-        return None;
-    }
-
-    let is_incomplete = state.adding.contains(&me) && !state.may_lead(me);
-    Some(if is_incomplete { state.original_replicas() } else { state.adding.clone() })
-}
-
-/// Proves that a topic is deleted which the metadata lacks. Below feature level 14, the caller must
-/// know that the metadata has had it.
+/// Proves that a topic is deleted which the metadata lacks. A standalone broker stores no level and no
+/// deletions, so the caller must know that the metadata has had the topic.
 pub(crate) fn prove_deleted(image: &MetadataImage, topic: TopicId) -> Proof {
-    let is_deleted =
-        image.level() < FeatureLevel::SAFEGUARDS || image.safeguards().is_deleted(topic);
+    let is_deleted = image.level() < FeatureLevel::OLDEST || image.safeguards().is_deleted(topic);
     if is_deleted { Ok(Deletion::TopicDeleted) } else { Err(Doubt::UnknownPartition) }
 }
 

@@ -1,12 +1,10 @@
 //! Stray logs, which a start finds on disk but the metadata does not assign to this broker.
 
-use bytes::Bytes;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
-use quipu_protocol::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use quipu_protocol::ids::{LeaderEpoch, Offset};
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
-use quipu_storage::ops::{RecoveredLog, StateFile, StoreOp};
+use quipu_storage::ops::RecoveredLog;
 
 use crate::Replicas;
 use crate::cleanup::deletions::Deletion;
@@ -35,44 +33,10 @@ pub(crate) fn remove_stray_log(
     log_removal::remove_or_keep(replicas, step, log, proof);
 }
 
-/// Notes that this start has found logs beside metadata below feature level 14. That is stored: the
-/// level may rise, and the broker crash, before it has judged its logs.
-pub(crate) fn note_unreviewed(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    step: &mut StepContext,
-) {
-    if replicas.found.logs.is_empty() || metadata.draft().level() >= FeatureLevel::SAFEGUARDS {
-        return;
-    }
-
-    let was_noted = std::mem::replace(&mut replicas.found.has_unreviewed_logs, true);
-    if !was_noted && !metadata.is_alone() {
-        replicas
-            .lanes
-            .store(step, StoreOp::Remember(StateFile::UnreviewedLogs, Some(Bytes::new())));
-    }
-}
-
-/// Notes that a start has found no log that this broker is no replica of.
-pub(crate) fn all_reviewed(metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext) {
-    if std::mem::take(&mut replicas.found.has_unreviewed_logs) && !metadata.is_alone() {
-        replicas.lanes.store(step, StoreOp::Remember(StateFile::UnreviewedLogs, None));
-    }
-}
-
-/// Notes the deletion of a topic that has logs here, while the broker starts. Below feature level 14,
-/// the metadata keeps no trace of it.
-pub(crate) fn note_deletion(replicas: &mut Replicas, topic: TopicId) {
-    if replicas.found.logs.range(LogId::all_of(topic)).next().is_some() {
-        replicas.found.deleted_topics.insert(topic);
-    }
-}
-
 fn prove_unneeded(metadata: &Metadata, replicas: &Replicas, found: &RecoveredLog) -> Proof {
     let image = metadata.image();
     let topic = found.log.topic;
-    if image.safeguards().is_deleted(topic) || replicas.found.deleted_topics.contains(&topic) {
+    if image.safeguards().is_deleted(topic) {
         return Ok(Deletion::TopicDeleted);
     }
     if found.known_at.is_some_and(|at| !has_metadata(metadata, replicas, at)) {
@@ -94,10 +58,13 @@ fn prove_unneeded(metadata: &Metadata, replicas: &Replicas, found: &RecoveredLog
         compared_in: None,
         is_offline: found.damage.is_some(),
         is_unrecorded: found.is_unrecorded,
-        // A broker that was away cannot tell a move from a lowered replication factor.
-        successors: replicas.found.has_unreviewed_logs.then(Vec::new),
     };
-    contents.prove_reassigned(image, found.log)
+
+    match contents.prove_reassigned(image, found.log) {
+        // A broker that was away cannot tell a move from a lowered replication factor.
+        Ok(_) if last_epoch.is_some() && replicas.found.has_old_metadata => Err(Doubt::NotChecked),
+        proof => proof,
+    }
 }
 
 /// Returns whether this broker's metadata includes the metadata that ended at this offset and

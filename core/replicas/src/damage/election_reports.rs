@@ -3,7 +3,6 @@
 
 use quipu_log::log::Log;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::log_comparison::{Condition, LogReport, REPORTED_EPOCHS};
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_protocol::ids::{BrokerId, LogDirId, LogId};
@@ -46,7 +45,7 @@ impl Replicas {
 
         // Until the recovery point covers all that an absent replica has, an election after a crash waits for it.
         let is_away = |broker: &BrokerId| !metadata.image().is_active(*broker);
-        if is_compared && compares_logs(metadata) {
+        if is_compared && !metadata.is_alone() {
             if replica.is_leaderless {
                 self.events.push_back(Event::HeartbeatDue);
             } else if state.isr == [me] && state.replicas.iter().any(is_away) {
@@ -109,13 +108,8 @@ impl Replicas {
 
     fn report(&self, metadata: &Metadata, log: LogId) -> Option<LogReport> {
         let partition = self.partitions.get(&log).filter(|_| self.can_describe(metadata, log))?;
-        let tells_tails = metadata.image().level() >= FeatureLevel::DAMAGED_TAILS;
         let condition = match &partition.after_crash {
             _ if partition.is_offline() => Condition::Offline,
-            Some(Condition::Damaged(_)) if !tells_tails => Condition::Truncated,
-            Some(Condition::Copied) if !metadata.has_feature(FeatureLevel::SAFEGUARDS) => {
-                Condition::Truncated
-            }
             Some(condition) => *condition,
             None => Condition::Intact,
         };
@@ -155,7 +149,7 @@ impl Replicas {
 /// Reports the logs of partitions without a leader, and offline logs that this broker leads without
 /// a successor. This is repeated with each heartbeat.
 pub(crate) fn report_logs(metadata: &Metadata, replicas: &mut Replicas) {
-    if !compares_logs(metadata) {
+    if metadata.is_alone() {
         return;
     }
 
@@ -169,8 +163,4 @@ pub(crate) fn report_logs(metadata: &Metadata, replicas: &mut Replicas) {
     for some in reports.chunks(metadata.bounds().reports_at_once) {
         replicas.report_to_controller(ToController::Logs(metadata.run(), some.to_vec()));
     }
-}
-
-fn compares_logs(metadata: &Metadata) -> bool {
-    metadata.image().level() >= FeatureLevel::COMPARED_LOGS
 }

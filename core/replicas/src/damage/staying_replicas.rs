@@ -2,7 +2,6 @@
 //! only once all of these have reported that they are intact.
 
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_protocol::ids::LogId;
 use quipu_protocol::time::Instant;
@@ -33,10 +32,6 @@ pub(crate) fn check_if_staying(
 
 /// Reports the logs that were read without damage. This is repeated with each heartbeat.
 pub(crate) fn report_intact(metadata: &Metadata, replicas: &mut Replicas) {
-    if !metadata.has_feature(FeatureLevel::SAFEGUARDS) {
-        return;
-    }
-
     let is_intact =
         |log: &&LogId| !replicas.scrubber.urgent.contains_key(log) && replicas.seems_intact(**log);
     let with_epoch = |log: &LogId| Some((*log, metadata.image().partition(*log)?.partition_epoch));

@@ -7,7 +7,6 @@
 
 use quipu_log::replica::Role;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use quipu_step::step_context::StepContext;
 use quipu_storage::names;
@@ -78,8 +77,7 @@ fn epoch_blocked_at(
         && leading.check_isr(metadata.min_isr(log)).is_err()
         && (partition.log.high_watermark()..partition.log.end()).contains(&from)
         && followers.all(waits_there);
-    let may_truncate =
-        metadata.is_ready() && metadata.image().level() >= FeatureLevel::COMPARED_LOGS;
+    let may_truncate = metadata.is_ready() && !metadata.is_alone();
 
     (is_blocked && may_truncate).then_some(leading.epoch())
 }

@@ -4,7 +4,6 @@
 use quipu_log::replica::Role;
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::state_topic::StateTopic;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::{BrokerId, LogId, Offset};
 use quipu_protocol::wire::ErrorCode;
 use quipu_step::step_context::StepContext;
@@ -149,7 +148,7 @@ pub(crate) fn follower_blocked(
         .progress()
         .any(|(id, at)| id == follower && at.records().at() >= partition.log.high_watermark());
     let can_lead = state.isr == [metadata.me()] && state.elr.contains(&follower) && has_committed;
-    if !can_lead || metadata.image().level() < FeatureLevel::COMPARED_LOGS {
+    if !can_lead {
         return;
     }
 

@@ -6,7 +6,6 @@
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::phase::Phase;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::LogId;
 use quipu_protocol::time::Instant;
 use quipu_step::peer::message::{HAND_OVER_REPEAT_MS, HandOver, ToController};
@@ -18,10 +17,6 @@ use crate::replica::Replica;
 /// Reports the logs that this broker follows in sync but cannot append to. This is repeated
 /// with each heartbeat.
 pub(crate) fn report_no_room(metadata: &Metadata, replicas: &mut Replicas) {
-    if metadata.image().level() < FeatureLevel::FULL_FOLLOWERS {
-        return;
-    }
-
     let holds_back = |log: &LogId| {
         metadata
             .image()
@@ -37,7 +32,7 @@ pub(crate) fn report_no_room(metadata: &Metadata, replicas: &mut Replicas) {
 
 /// Asks for a hand-over if one is needed, and the last request is old enough.
 pub(crate) fn ask_for_hand_over(metadata: &Metadata, replicas: &mut Replicas, now: Instant) {
-    if now < replicas.next_hand_over || metadata.image().level() < FeatureLevel::HAND_OVER {
+    if now < replicas.next_hand_over || metadata.is_alone() {
         return;
     }
 

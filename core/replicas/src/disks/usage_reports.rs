@@ -6,7 +6,6 @@ use std::time::Duration;
 use quipu_base::balancer::plan::DiskUsage;
 use quipu_log::replica::Role;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_protocol::time::Instant;
 use quipu_step::peer::message::{ToController, TroubleReport, UsageReport};
@@ -56,9 +55,7 @@ pub(crate) fn report(
     is_last: bool,
 ) {
     let Some(asked_at) = replicas.tasks.usage_asked_at else { return };
-    if metadata.image().level() >= FeatureLevel::SAFEGUARDS
-        && let Some(trouble) = trouble(metadata, replicas, step.now.mono, slice, asked_at)
-    {
+    if let Some(trouble) = trouble(metadata, replicas, step.now.mono, slice, asked_at) {
         replicas.report_to_controller(ToController::Trouble(trouble));
     }
 

@@ -283,9 +283,6 @@ fn refuse_request(
         ));
     }
 
-    if transactional && let Err((_, why)) = metadata.check_transactions() {
-        return Some((ErrorCode::INVALID_TXN_STATE, why));
-    }
     if transactional && acks != ALL {
         let why = "a transaction needs acks=all: with fewer, a failover could lose a part of it";
         return Some((ErrorCode::INVALID_REQUIRED_ACKS, why.into()));

@@ -9,7 +9,6 @@ use quipu_log::replica::messages::{
     FetchResult, PartitionAnswer, Position, ReplicaAnswer, ReplicaRefusal,
 };
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::{BrokerId, LogId, Offset};
 use quipu_protocol::producer_state::ProducerTable;
 use quipu_protocol::record::Batch;
@@ -94,7 +93,7 @@ pub(crate) fn fetch_from_leaders(
     replicas.replication.try_for_room(now);
     replicas.replication.try_for_quota(now);
     let Replication { asking, throttle, without_room, .. } = &mut replicas.replication;
-    let window_bytes = window_bytes(metadata, backlog_bytes, asking.len());
+    let window_bytes = window_bytes(backlog_bytes, asking.len());
     let mut said = Vec::new();
     for (leader, asking) in asking {
         asking.set_paused(is_disk_behind);
@@ -143,14 +142,12 @@ pub(crate) fn fetch_from_leaders(
     said.into_iter().for_each(|(to, message)| step.send(to, message));
 }
 
-/// Returns the record bytes that each of so many leaders may have in flight to this broker, or
-/// `None` until all brokers support windows. All of them together may send twice as much as may
-/// wait for the disk.
-fn window_bytes(metadata: &Metadata, backlog_bytes: usize, leaders: usize) -> Option<u32> {
+/// Returns the record bytes that each of so many leaders may have in flight to this broker. All of
+/// them together may send twice as much as may wait for the disk.
+fn window_bytes(backlog_bytes: usize, leaders: usize) -> u32 {
     let bytes = 2 * backlog_bytes / leaders.max(2);
 
-    (metadata.image().level() >= FeatureLevel::WINDOWS)
-        .then(|| u32::try_from(bytes).unwrap_or(u32::MAX))
+    u32::try_from(bytes).unwrap_or(u32::MAX)
 }
 
 fn follow_step(

@@ -2,7 +2,6 @@
 
 use quipu_base::topic_names::{TRANSACTION_STATE, is_internal};
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::remote::remote_log::Purpose;
 use quipu_protocol::ids::LogId;
 
@@ -13,8 +12,7 @@ pub fn wanted(metadata: &Metadata, log: LogId) -> Option<Purpose> {
 
     // One broker's lack of a setting ends no copy.
     let stays = current.is_some() && !metadata.has_all_settings();
-    let may_begin = config.cluster_has_store && metadata.has_feature(FeatureLevel::REMOTE_STORAGE);
-    if current != Some(Purpose::Tier) && !stays && !may_begin {
+    if current != Some(Purpose::Tier) && !stays && !config.cluster_has_store {
         return None;
     }
 

@@ -36,7 +36,7 @@ pub(crate) fn handle(
     let mut additions = Additions::default();
     let topic = match request.key_type {
         GROUP_KEY => Ok(StateTopic::GroupOffsets),
-        TRANSACTION_KEY => metadata.check_transactions().map(|()| StateTopic::Transactions),
+        TRANSACTION_KEY => Ok(StateTopic::Transactions),
         other => Err((
             ErrorCode::INVALID_REQUEST,
             format!("coordinators of key type {other} are not supported"),

@@ -22,7 +22,7 @@ pub(crate) fn handle(
         }
     }
 
-    if produce.transactional_id.is_some() && metadata.check_transactions().is_ok() {
+    if produce.transactional_id.is_some() {
         return coordinators.produce_in_transaction(context, metadata, replicas, produce);
     }
 

@@ -144,6 +144,10 @@ impl Router {
             return;
         }
 
+        if !membership.may_take_office(metadata, step) {
+            return;
+        }
+
         let cluster_id = membership.lifecycle().identity().cluster_id.clone();
         let formed = forms.map(|voters| MetadataRecord::QuorumFormed { cluster_id, voters });
         let recovered = membership.recovery_records(metadata, step);

@@ -77,6 +77,7 @@ impl Router {
             Input::Greeted { by } => membership.handshake_completed(metadata, step, by),
             Input::Peer { from, message } => self.receive_message(step, from, message),
             Input::Absent { broker } => self.peer_absent(step, broker),
+            Input::TooOld { broker } => membership.peer_too_old(broker),
             Input::Unlinked { broker } => self.link_broken(step, broker),
             Input::Arriving { from, channel } => self.message_arrives(step, from, channel),
 

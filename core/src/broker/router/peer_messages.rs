@@ -1,7 +1,6 @@
 //! Messages from other brokers and changes of the links to them, each passed to the part that
 //! handles it.
 
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::BrokerId;
 use quipu_step::peer::commit_details::CommitDetails;
 use quipu_step::peer::message::{Channel, Origin, PeerMessage};
@@ -137,8 +136,7 @@ impl Router {
             return;
         }
 
-        // Without windows, records share the other connection.
-        if channel == Channel::Records || metadata.image().level() < FeatureLevel::WINDOWS {
+        if channel == Channel::Records {
             replicas.answer_arrives(step.now.mono, from);
         }
         membership.message_arrives(metadata, replicas, step, from, channel);

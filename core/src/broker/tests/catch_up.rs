@@ -66,7 +66,8 @@ fn follower_fetches_no_further_ahead_of_its_disk_than_the_bound() {
         trio.rigs[leader].produce("t", 1, batch(&["a"]));
         trio.run(10);
     }
-    assert_eq!(ends(&trio, log)[slow].1, Offset(3));
+    // The answers in its window arrive after it has stopped fetching.
+    assert_eq!(ends(&trio, log)[slow].1, Offset(5));
 
     trio.rigs[slow].prompt = true;
     trio.rigs[slow].complete(&[]);

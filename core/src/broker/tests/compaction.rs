@@ -1,6 +1,5 @@
 //! Log compaction as the broker orders it: which log, up to where, and one step at a time.
 
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::wire::ErrorCode;
 use quipu_storage::compaction::progress::{CleanerError, Compaction, Progress, Summary};
 use quipu_storage::ops::{CleanedSegment, SegmentSpan};
@@ -195,20 +194,4 @@ fn disk_that_fails_in_a_compaction_stops_the_broker() {
     assert!(begun(&mut rig).is_some());
     rig.step(Input::Cleaned { result: Err(CleanerError::Dead("sync: Input/output error".into())) });
     assert!(rig.broker.status().dead.is_some());
-}
-
-#[test]
-fn nothing_is_compacted_until_every_broker_reads_gaps() {
-    for (level, begins) in [(FeatureLevel::FIRST, false), (FeatureLevel::GAPS, true)] {
-        let mut one = trio::Trio::of(1);
-        one.add(0);
-        one.rigs[0].broker.router.metadata.set_supported_level(level);
-        one.run(8_000);
-        one.rigs[0].create("a", 1, COMPACT);
-        one.run(1_000);
-        fill(&mut one.rigs[0], "a", 5);
-        one.run(60_000);
-        assert_eq!(one.rigs[0].broker.router.metadata.image().level(), level);
-        assert_eq!(begun(&mut one.rigs[0]).is_some(), begins);
-    }
 }

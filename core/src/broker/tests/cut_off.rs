@@ -1,7 +1,6 @@
 //! A broker that no controller answers sends its clients away, unless it still has its followers.
 
 use quipu_base::health::problem::Problem;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::ProducerId;
 use quipu_protocol::record::BatchBuilder;
 use quipu_protocol::time::Timestamp;
@@ -23,7 +22,6 @@ const LOST_MS: i64 = 8_500;
 /// `leads`, and the last otherwise. The topic has one record.
 fn cluster(leads: bool) -> (Trio, usize) {
     let mut trio = Trio::new();
-    trio.raise_level(FeatureLevel::NEWEST);
     let at = trio.others()[0];
     let mut replicas = [at, (at + 1) % 3, (at + 2) % 3];
     replicas.rotate_left(usize::from(!leads));

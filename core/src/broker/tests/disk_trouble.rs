@@ -3,7 +3,6 @@
 
 use quipu_base::balancer::reasons::Exclusion;
 use quipu_metadata::cluster::balancer::state::BalancerRecord;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::partition::PartitionChange;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::{BrokerId, LogId, Offset};
@@ -330,16 +329,9 @@ fn broker_that_stalls_while_it_starts_holds_no_requests() {
     assert!(trio.rigs[sick].broker.is_ready());
 }
 
-/// Returns three brokers at a feature level that has hand-overs, and reports of full followers.
-fn upgraded(settings: &[(&'static str, &'static str)]) -> Trio {
-    let mut trio = Trio::with(settings);
-    trio.raise_level(FeatureLevel::FULL_FOLLOWERS);
-    trio
-}
-
 #[test]
 fn full_leader_hands_over_while_another_disk_has_room() {
-    let mut trio = upgraded(&[]);
+    let mut trio = Trio::new();
     let log = led_by(&mut trio, 0);
     for full in 0..3 {
         trio.rigs[full].free_bytes = 0;
@@ -361,7 +353,6 @@ fn full_leader_hands_over_while_another_disk_has_room() {
 #[test]
 fn broker_in_maintenance_is_the_last_to_take_over_from_a_full_leader() {
     let mut trio = Trio::new();
-    trio.raise_level(FeatureLevel::BALANCER);
     let log = led_by(&mut trio, 0);
     let maintain = |id| BalancerRecord::ExclusionSet(BrokerId(id), Some(Exclusion::Maintenance));
     trio.decide_records(vec![maintain(2).into()]);
@@ -386,7 +377,7 @@ fn broker_in_maintenance_is_the_last_to_take_over_from_a_full_leader() {
 
 #[test]
 fn followers_without_room_leave_the_isr_while_enough_others_remain() {
-    let mut trio = upgraded(&[("min.insync.replicas", "2")]);
+    let mut trio = Trio::with(&[("min.insync.replicas", "2")]);
     let log = led_by(&mut trio, 0);
 
     for full in 1..=2 {
@@ -404,7 +395,7 @@ fn followers_without_room_leave_the_isr_while_enough_others_remain() {
 
 #[test]
 fn coordinator_that_cannot_load_hands_over() {
-    let mut trio = upgraded(&[]);
+    let mut trio = Trio::new();
     trio.create_on("__consumer_offsets", &[1, 2, 3]);
     trio.create_on("t", &[1]);
     let shard = trio.rigs[0].log("__consumer_offsets", 0);
@@ -443,7 +434,7 @@ fn leader_of_an_offline_log_resigns_in_the_next_epoch() {
 /// Takes a leader's log offline while its follower is away and has missed so many records. Returns
 /// the leader after the follower's return.
 fn leader_after_offline_log(missed: usize) -> Option<usize> {
-    let mut trio = upgraded(&[("min.insync.replicas", "1")]);
+    let mut trio = Trio::with(&[("min.insync.replicas", "1")]);
     trio.create_on("t", &[1, 2]);
     let log = trio.rigs[0].log("t", 0);
     trio.rigs[0].produce("t", -1, batch(&["a"]));

@@ -13,7 +13,7 @@ fn unreadable_forwarded_request_fails_at_once() {
     let other = trio.others()[0];
     trio.rigs[other].send(CreateTopicsRequest::default());
     let garbled = trio.rigs[other].sent.iter_mut().find_map(|(_, message)| match message {
-        PeerMessage::Forward { frame, .. } => Some(frame),
+        PeerMessage::ForwardFor { frame, .. } => Some(frame),
         _ => None,
     });
     garbled.expect("it is forwarded").truncate(5);
@@ -35,7 +35,7 @@ fn topic_asked_for(trio: &mut Trio, at: usize) -> (BrokerId, PeerMessage) {
         ..Default::default()
     };
     trio.rigs[at].send(CreateTopicsRequest { topics: vec![topic], ..Default::default() });
-    let forwards = |(_, message): &&(_, _)| matches!(message, PeerMessage::Forward { .. });
+    let forwards = |(_, message): &&(_, _)| matches!(message, PeerMessage::ForwardFor { .. });
     let sent = trio.rigs[at].sent.iter().find(forwards).expect("it is forwarded").clone();
     trio.run(1_000);
     assert!(has_topic(trio, at));
@@ -74,10 +74,10 @@ fn forwarded_request_is_valid_for_one_epoch_and_run() {
     trio.rigs[other].sent.push((to, echo.clone()));
     trio.run(1_000);
     assert!(!has_topic(&trio, other), "it was sent to another one");
-    let PeerMessage::Forward { mut id, frame } = echo else { panic!("not forwarded") };
+    let PeerMessage::ForwardFor { mut id, frame, origin } = echo else { panic!("not forwarded") };
     id.epoch = trio.rigs[next].broker.quorum().expect("it has a place").epoch;
     id.run.0 += 1;
-    trio.rigs[other].sent.push((to, PeerMessage::Forward { id, frame }));
+    trio.rigs[other].sent.push((to, PeerMessage::ForwardFor { id, frame, origin }));
     trio.run(1_000);
     assert!(!has_topic(&trio, other), "that run is over");
 }

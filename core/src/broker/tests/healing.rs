@@ -3,7 +3,7 @@
 use quipu_base::balancer::command::COMMAND;
 use quipu_base::balancer::status::{BalancerStatus, STATUS};
 use quipu_base::health::problem::Problem;
-use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_metadata::cluster::balancer::state::BalancerRecord;
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_protocol::wire::Response;
 use quipu_protocol::wire::messages::describe_configs::{
@@ -28,7 +28,6 @@ fn cluster() -> (Trio, LogId) {
     let mut trio = Trio::with(&settings);
     trio.add(3);
     trio.run(2_000);
-    trio.raise_level(FeatureLevel::SAFEGUARDS);
 
     let log = create(&mut trio, "t", &[1, 2], &[]);
     trio.rigs[0].produce("t", -1, batch(&["a"]));
@@ -106,21 +105,20 @@ fn balancer_evens_nothing_out_while_a_broker_lacks_its_rack() {
     let with_racks = [&balancer[..], &[("broker.rack", "r{id}")]].concat();
     let mut trio = Trio::with(&with_racks);
     let logs = ["a", "b", "c", "d"].map(|name| create(&mut trio, name, &[1, 2, 3], &[]));
+    trio.decide_records(vec![BalancerRecord::Released(None).into()]);
     let is_used =
         |trio: &Trio| logs.iter().any(|log| state(trio, 0, *log).replicas.contains(&BrokerId(4)));
 
     trio.start_with(&balancer);
     trio.add(3);
-    trio.run(2_000);
-    trio.raise_level(FeatureLevel::SAFEGUARDS);
-    trio.run(15_000);
+    trio.run(17_000);
     assert!(!is_used(&trio));
     assert!(trio.problems(0).contains(&Problem::RackMissing { broker: 4 }));
 
     trio.start_with(&with_racks);
     trio.restart(3);
     trio.run(30_000);
-    assert!(is_used(&trio));
+    assert!(is_used(&trio), "{}", obstacles(&mut trio));
     assert!(!trio.problems(0).contains(&Problem::RackMissing { broker: 4 }));
 }
 

@@ -49,8 +49,7 @@ fn commit_waits_for_every_replica_that_may_be_elected() {
     trio.run(1_000);
     assert_eq!(trio.rigs[0].produced(to).error_code, ErrorCode::NONE);
     assert_eq!(ends(&trio, log)[0], (Offset(0), Offset(1)), "it is on disk, and not committed");
-    // The next controller requires fewer replicas, and removes those that were eligible.
-    make_active(&mut trio, 0);
-    trio.run(1_000);
+    trio.restart(1);
+    trio.run(12_000);
     assert_eq!(ends(&trio, log)[0], (Offset(1), Offset(1)));
 }

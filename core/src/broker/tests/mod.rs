@@ -20,6 +20,7 @@ mod disk_trouble;
 mod elsewhere;
 mod epochs;
 mod failures;
+mod feature_levels;
 mod fetch_plans;
 mod fetch_sessions;
 mod fetching;

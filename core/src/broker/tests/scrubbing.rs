@@ -1,7 +1,5 @@
 //! The scrubber reads the replicas that stay before a replication factor is lowered.
 
-use quipu_metadata::cluster::features::FeatureLevel;
-
 use super::batch;
 use super::moving::{ask, create, moves, state};
 use super::trio::Trio;
@@ -9,7 +7,6 @@ use super::trio::Trio;
 #[test]
 fn unreadable_replica_holds_back_only_its_own_partition() {
     let mut trio = Trio::new();
-    trio.raise_level(FeatureLevel::SAFEGUARDS);
     let mut logs = ["a", "b"].map(|topic| (create(&mut trio, topic, &[1, 2, 3], &[]), topic));
     for (_, topic) in logs {
         trio.rigs[0].produce(topic, -1, batch(&["record"]));

@@ -10,7 +10,6 @@ use quipu_base::security::acl::Permission::{self, Allow, Deny};
 use quipu_base::security::acl::ResourceType;
 use quipu_base::security::scram::Scram;
 use quipu_base::security::state::ScramName;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_protocol::wire::{self, ErrorCode, Response, messages as m};
 use quipu_step::interface::{Input, Note, Request};
@@ -257,7 +256,6 @@ fn controller_counts_the_mutations_of_each_user() {
 #[test]
 fn broker_that_has_lost_its_authorizer_reports_it() {
     let mut trio = Trio::with(&SECURED);
-    trio.raise_level(FeatureLevel::SAFEGUARDS);
     let at = trio.others()[0];
     let restart_with = |trio: &mut Trio, settings| {
         trio.start_with(settings);
@@ -388,7 +386,6 @@ fn naming_a_dead_letter_topic_needs_write_on_it() {
 #[test]
 fn only_its_own_broker_may_drop_a_store() {
     let mut trio = Trio::new();
-    trio.raise_level(FeatureLevel::DYNAMIC_STORES);
     let replace = |configs| {
         let resource = m::alter_configs::AlterConfigsResource {
             resource_type: wire::resource_type::BROKER,

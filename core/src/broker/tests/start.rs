@@ -3,7 +3,6 @@
 
 use quipu_metadata::cache::delta::MetadataDelta;
 use quipu_metadata::cluster::image::MetadataImage;
-use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::quorum::ElectionState;
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use quipu_protocol::record::Batch;
@@ -83,33 +82,28 @@ fn stray_logs_are_removed_or_set_aside_and_missing_ones_created() {
 
 #[test]
 fn snapshot_without_a_topic_does_not_prove_its_deletion_during_a_start() {
-    for is_snapshot in [false, true] {
-        let mut rig = Rig::new(&[]);
-        let lost = LogId { topic: TopicId([9; 16]), partition: 0 };
-        rig.disk.insert(lost, Vec::new());
-        rig.known.insert(lost, (Offset(3), LeaderEpoch(7)));
+    let mut rig = Rig::new(&[]);
+    let lost = LogId { topic: TopicId([9; 16]), partition: 0 };
+    rig.disk.insert(lost, Vec::new());
+    rig.known.insert(lost, (Offset(3), LeaderEpoch(7)));
 
-        let mut rig = restart(rig);
-        let records = (!is_snapshot).then(|| vec![MetadataRecord::TopicDeleted { id: lost.topic }]);
-        let delta = MetadataDelta {
-            records,
-            deleted_topics: vec![(lost.topic, None)],
-            ..MetadataDelta::default()
-        };
-        let Broker { router, outbox } = &mut rig.broker;
-        router.apply(&mut StepContext::new(rig.now, outbox, &mut Vec::new()), &delta);
+    let mut rig = restart(rig);
+    let delta = MetadataDelta {
+        records: None,
+        deleted_topics: vec![(lost.topic, None)],
+        ..MetadataDelta::default()
+    };
+    let Broker { router, outbox } = &mut rig.broker;
+    router.apply(&mut StepContext::new(rig.now, outbox, &mut Vec::new()), &delta);
 
-        rig.prompt = false;
-        rig.wake();
-        rig.complete(&[]);
-        rig.complete(&[]);
+    rig.prompt = false;
+    rig.wake();
+    rig.complete(&[]);
+    rig.complete(&[]);
 
-        let is_kept = rig
-            .queued
-            .iter()
-            .any(|(_, op)| matches!(op, StoreOp::SetAside { log } if *log == lost));
-        assert_eq!(is_kept, is_snapshot, "{:?}", rig.queued);
-    }
+    let is_kept =
+        rig.queued.iter().any(|(_, op)| matches!(op, StoreOp::SetAside { log } if *log == lost));
+    assert!(is_kept, "{:?}", rig.queued);
 }
 
 #[test]

@@ -2,11 +2,9 @@
 
 use quipu_base::caller::Caller;
 use quipu_log::replica::messages::Incarnation;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::{BrokerId, LogId, Offset};
 use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::frame::{RequestHeader, encode_request};
-use quipu_protocol::wire::messages::unregister_broker::UnregisterBrokerRequest;
 use quipu_protocol::wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
@@ -149,7 +147,7 @@ impl World {
     }
 }
 
-/// Lets brokers greet each other. Once all have, the cluster reaches the newest feature level.
+/// Lets brokers greet each other.
 pub(super) fn greet(trio: &mut Trio, brokers: std::ops::Range<usize>) {
     let all: Vec<Me> = trio.rigs[brokers.clone()].iter().map(|rig| rig.broker.me()).collect();
     for rig in &mut trio.rigs[brokers] {
@@ -321,37 +319,6 @@ fn request_of_an_earlier_run_does_not_let_old_ones_count_as_new() {
         world.trio.run(1_000);
         assert_eq!(world.ends(), (2, 3), "the second transaction is still open");
     }
-}
-
-#[test]
-fn feature_level_rises_once_the_last_old_broker_is_unregistered() {
-    let mut trio = Trio::new();
-    greet(&mut trio, 0..2);
-    trio.crash(2);
-    trio.run(8_000);
-    let level = |trio: &Trio| trio.rigs[0].broker.image().level();
-    assert!(level(&trio) < FeatureLevel::TRANSACTIONS, "the third broker has an older release");
-    let to = trio.rigs[0].send(UnregisterBrokerRequest { broker_id: 3 });
-    trio.run(2_000);
-    let Response::UnregisterBroker(r) = trio.rigs[0].answer(to) else { panic!() };
-    assert_eq!(r.error_code, NONE);
-    assert!(level(&trio) >= FeatureLevel::TRANSACTIONS);
-}
-
-#[test]
-fn transactions_are_refused_until_all_brokers_support_them() {
-    let mut trio = Trio::new();
-    let Response::FindCoordinator(found) = trio.rigs[0].ask(find("x")) else { panic!() };
-    assert_eq!(found.coordinators[0].error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
-    let why = found.coordinators[0].error_message.clone().expect("a reason");
-    assert!(why.contains("quipu.feature.level"), "{why}");
-    let refused = identity(trio.rigs[0].ask(init("x")));
-    assert_eq!(refused, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
-    greet(&mut trio, 0..3);
-    trio.rigs[0].ask(find("x"));
-    trio.run(2_000);
-    let Response::FindCoordinator(found) = trio.rigs[0].ask(find("x")) else { panic!() };
-    assert_eq!(found.coordinators[0].error_code, ErrorCode::NONE);
 }
 
 #[test]

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use quipu_base::caller::ReplyTo;
 use quipu_base::health::problem::Problem;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_protocol::time::Instant;
@@ -269,12 +268,6 @@ impl Trio {
         self.act(at, |router, step| {
             router.membership.store_snapshot(&router.metadata, &mut router.replicas, step)
         });
-    }
-
-    /// Raises the feature level, which is 1 at the start.
-    pub(super) fn raise_level(&mut self, level: FeatureLevel) {
-        self.decide_records(vec![MetadataRecord::FeatureLevelRaised { level }]);
-        self.run(1_000);
     }
 
     pub(super) fn act(&mut self, at: usize, act: impl FnOnce(&mut Router, &mut StepContext)) {

@@ -1,13 +1,10 @@
-//! UnregisterController, and what a cluster refuses while it has brokers of an older release.
+//! UnregisterController.
 
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 use quipu_protocol::wire::messages::unregister_controller::UnregisterControllerRequest;
-use quipu_protocol::wire::resource_type::CLIENT_METRICS;
 use quipu_protocol::wire::{ErrorCode, Request, Response};
 
-use super::config_requests::{SET, alter, results};
 use super::transaction_failover::greet;
 use super::trio::Trio;
 
@@ -45,19 +42,4 @@ fn controller_is_unregistered_after_its_vote_and_a_broker_stays() {
         let brokers = trio.rigs[at].broker.image().brokers();
         assert_eq!(brokers.contains_key(&BrokerId(leaving)), stays, "{roles}");
     }
-}
-
-#[test]
-fn older_release_gets_neither_new_requests_nor_new_records() {
-    let mut trio = Trio::new();
-    for rig in &mut trio.rigs {
-        rig.broker.router.metadata.set_supported_level(FeatureLevel::FORMER_USERS);
-    }
-    greet(&mut trio, 0..3);
-    assert_eq!(trio.rigs[0].broker.image().level(), FeatureLevel::FORMER_USERS);
-    let at = trio.others()[0];
-
-    assert_eq!(unregister(&mut trio, at, 9), ErrorCode::UNSUPPORTED_VERSION);
-    let subscription = alter(CLIENT_METRICS, "m", &[(SET, "metrics", "*")]);
-    assert_eq!(results(ask(&mut trio, at, subscription)), [ErrorCode::INVALID_REQUEST]);
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use quipu_log::replica::divergence::OffsetAndEpoch;
-use quipu_log::replica::messages::{ReplicaAnswer, ReplicaFetch};
+use quipu_log::replica::messages::ReplicaAnswer;
 use quipu_metadata::bounds::LARGEST_BATCH;
 use quipu_protocol::record::batch::{BatchHeader, PREFIX_BYTES as BATCH_PREFIX};
 use quipu_protocol::record::{Batch, BatchError};
@@ -122,13 +122,9 @@ pub fn encode(message: &PeerMessage) -> Result<Vec<Bytes>, FrameError> {
     Ok(pieces(head, lists.into_iter().flatten()))
 }
 
-/// Appends the fields of a message in a window. They follow the message in its header, which is
-/// otherwise as in version 6.
+/// Appends the fields of an answer in a window. They follow the message in its header.
 fn append_window(message: &PeerMessage, head: Vec<u8>) -> postcard::Result<Vec<u8>> {
     match message {
-        PeerMessage::ReplicaFetch(ReplicaFetch { window: Some(window), .. }) => {
-            postcard::to_extend(window, head)
-        }
         PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(number), partitions, .. })
         | PeerMessage::AnswerWithProducers {
             answer: ReplicaAnswer { number: Some(number), partitions, .. },
@@ -142,15 +138,10 @@ fn append_window(message: &PeerMessage, head: Vec<u8>) -> postcard::Result<Vec<u
     }
 }
 
-/// Sets the fields of a message in a window from the rest of its header. Returns `None` if the rest
+/// Sets the fields of an answer in a window from the rest of its header. Returns `None` if the rest
 /// is anything else.
 fn read_window(message: &mut PeerMessage, rest: &[u8]) -> Option<()> {
     let unread = match message {
-        PeerMessage::ReplicaFetch(fetch) => {
-            let (window, unread) = postcard::take_from_bytes(rest).ok()?;
-            fetch.window = Some(window);
-            unread
-        }
         PeerMessage::ReplicaAnswer(answer) | PeerMessage::AnswerWithProducers { answer, .. } => {
             let ((number, ends), unread): ((u64, Vec<OffsetAndEpoch>), _) =
                 postcard::take_from_bytes(rest).ok()?;

@@ -1,13 +1,10 @@
 //! Kafka's requests and responses as frames inside messages between brokers.
 
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::wire::frame::{RequestHeader, encode_request};
 use quipu_protocol::wire::{ApiKey, Out, Request as Api, Response, WireError, encode_response};
 
-use crate::peer::message::{LARGEST_FORWARDED, LARGEST_FORWARDED_BEFORE};
-
-/// The versions of the requests. They belong to version 3 of the brokers' protocol, whatever
-/// clients use by now. Dead letters are answered like Produce, since version 12.
+/// The versions of the requests. They belong to the brokers' protocol, whatever
+/// clients use by now. Dead letters are answered like Produce.
 const VERSIONS: [(ApiKey, i16); 4] = [
     (ApiKey::Produce, 9),
     (ApiKey::ListOffsets, 7),
@@ -17,11 +14,6 @@ const VERSIONS: [(ApiKey, i16); 4] = [
 
 /// The size in bytes of a frame's length field.
 const LENGTH_BYTES: usize = 4;
-
-/// Returns the size of the largest request or response that brokers at this level forward.
-pub fn largest_forwarded(level: FeatureLevel) -> usize {
-    if level >= FeatureLevel::SAFEGUARDS { LARGEST_FORWARDED } else { LARGEST_FORWARDED_BEFORE }
-}
 
 /// Returns the version in which brokers send their own requests.
 pub fn version(key: ApiKey) -> i16 {

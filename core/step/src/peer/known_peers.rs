@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_metadata::Metadata;
+use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::registered_broker::DirectoryId;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::time::Instant;
@@ -21,6 +22,8 @@ pub struct KnownPeers {
     newest: BTreeMap<BrokerId, PeerIdentity>,
     /// The brokers whose addresses refuse connections and that have sent nothing since.
     absent: BTreeSet<BrokerId>,
+    /// The brokers that run a release before 1.0.0.
+    too_old: BTreeSet<BrokerId>,
     /// The last leader of the metadata quorum other than this broker, and when its last message arrived.
     led_by: Option<(BrokerId, Instant)>,
     /// Until when other brokers are not blamed for their silence, after this process was paused.
@@ -30,6 +33,8 @@ pub struct KnownPeers {
 impl KnownPeers {
     /// Notes a handshake. Returns false if too many brokers are known already.
     pub fn remember(&mut self, peer: PeerIdentity) -> bool {
+        self.too_old.remove(&peer.id);
+
         let has_room = self.newest.contains_key(&peer.id) || self.newest.len() < MAX_REMEMBERED;
         if has_room {
             self.newest.insert(peer.id, peer);
@@ -90,6 +95,12 @@ impl KnownPeers {
     /// Notes that the address of a broker refuses connections.
     pub fn mark_absent(&mut self, broker: BrokerId) {
         self.absent.insert(broker);
+        self.too_old.remove(&broker);
+    }
+
+    /// Notes that a broker runs a release before 1.0.0.
+    pub fn mark_too_old(&mut self, broker: BrokerId) {
+        self.too_old.insert(broker);
     }
 
     /// Notes that a message of a broker has arrived.
@@ -124,14 +135,9 @@ impl KnownPeers {
         self.grace_until.map_or(deadline, |until| deadline.max(until))
     }
 
-    /// Returns whether a broker supports this version of the protocol.
-    pub fn reads(&self, broker: BrokerId, protocol: u16) -> bool {
-        self.newest.get(&broker).is_some_and(|peer| peer.protocol >= protocol)
-    }
-
-    /// Returns the brokers that have shaken hands, and support this version of the protocol.
-    pub fn reading(&self, protocol: u16) -> impl Iterator<Item = BrokerId> {
-        self.newest.values().filter(move |peer| peer.protocol >= protocol).map(|peer| peer.id)
+    /// Returns the brokers that have shaken hands.
+    pub fn ids(&self) -> impl Iterator<Item = BrokerId> {
+        self.newest.keys().copied()
     }
 
     /// Returns a broker that has shaken hands, and belongs to this cluster.
@@ -142,8 +148,11 @@ impl KnownPeers {
             .map(|peer| peer.id)
     }
 
-    /// Returns a broker that has shaken hands, and does not support this version of the protocol.
-    pub fn first_below(&self, protocol: u16) -> Option<BrokerId> {
-        self.newest.values().find(|peer| peer.protocol < protocol).map(|peer| peer.id)
+    /// Returns the brokers whose release is known not to support a feature level.
+    pub fn below(&self, level: FeatureLevel) -> impl Iterator<Item = BrokerId> {
+        let protocol = level.oldest_protocol();
+        let older = self.newest.values().filter(move |peer| peer.protocol < protocol);
+
+        older.map(|peer| peer.id).chain(self.too_old.iter().copied())
     }
 }

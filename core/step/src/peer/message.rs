@@ -13,13 +13,13 @@ use quipu_metadata::cluster::clock_check::ClockVerdict;
 use quipu_metadata::cluster::compaction_watermarks::CompactedLog;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::heartbeats::{BrokerControlState, Heartbeat};
-use quipu_metadata::cluster::log_comparison::{Condition, LogReport};
+use quipu_metadata::cluster::log_comparison::LogReport;
 use quipu_metadata::cluster::registered_broker::DirectoryId;
 use quipu_metadata::cluster::remote::changes::RemoteProposal;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
 use quipu_metadata::quorum::messages::{Body, Message, QuorumAnswer};
 use quipu_metadata::quorum::recovery_messages::RecoveryMessage;
-use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId};
 use quipu_protocol::producer_state::ProducerTable;
 use quipu_protocol::record::Batch;
 use quipu_protocol::record::commit_link::CommitLink;
@@ -31,8 +31,8 @@ use crate::share::snapshot::ShareStateRequest;
 
 /// The size of the largest request or response that is forwarded, in bytes.
 pub const LARGEST_FORWARDED: usize = 24 << 20;
-/// The same before version 15 of the protocol.
-pub const LARGEST_FORWARDED_BEFORE: usize = 4_000_000;
+/// The size of the largest one that shares its stream with heartbeats.
+const LARGEST_ON_CONTROL: usize = 4_000_000;
 
 /// A message from one broker to another. To add a variant, put it at the end, derive serde's traits
 /// for its contents, skip its lists of record batches (`#[serde(skip)]`), and return these lists in
@@ -51,7 +51,7 @@ pub enum PeerMessage {
     ReplicaAnswer(ReplicaAnswer<Carried>),
     /// A follower has synced more records to its disk.
     ReplicaFlushed(ReplicaFlushed),
-    /// A client's request that the active controller must decide.
+    /// A broker's own request that the active controller must decide.
     Forward {
         /// The id of the forwarded request.
         id: ForwardId,
@@ -66,21 +66,21 @@ pub enum PeerMessage {
         outcome: ForwardOutcome,
     },
     /// Tells the receiver that it runs on an older copy of its log directory: a later run of the
-    /// same directory is known. Since version 3.
+    /// same directory is known.
     OlderCopy {
         /// The id of the directory.
         directory: DirectoryId,
         /// The later run.
         incarnation: u64,
     },
-    /// A request of Kafka's protocol from one broker to another. Since version 3.
+    /// A request of Kafka's protocol from one broker to another.
     Request {
         /// The id of the request.
         id: RequestId,
         /// The request frame, without its length.
         frame: Vec<u8>,
     },
-    /// The response to such a request. Since version 3.
+    /// The response to such a request.
     Response {
         /// The run in the id of the request.
         run: Incarnation,
@@ -89,7 +89,7 @@ pub enum PeerMessage {
         /// The response frame, without its length.
         frame: Vec<u8>,
     },
-    /// `Forward` with the client that sent the request. Since version 3, in place of it.
+    /// A client's request that the active controller must decide.
     ForwardFor {
         /// The id of the forwarded request.
         id: ForwardId,
@@ -99,7 +99,6 @@ pub enum PeerMessage {
         origin: Origin,
     },
     /// A request to the share coordinator. The frame of its `Response` is the verdict as postcard.
-    /// Since version 3.
     ShareState {
         /// The id of the request.
         id: RequestId,
@@ -108,7 +107,7 @@ pub enum PeerMessage {
         /// The request.
         question: ShareStateRequest,
     },
-    /// `ForwardFor` of a client whose user has a former name. Since version 9.
+    /// `ForwardFor` of a client whose user has a former name.
     ForwardForRenamed {
         /// The id of the forwarded request.
         id: ForwardId,
@@ -120,7 +119,7 @@ pub enum PeerMessage {
         former_user: FormerUser,
     },
     /// A batch for a dead-letter topic, to the leader of its partition. The frame of its `Response`
-    /// is that of Produce. Since version 12.
+    /// is that of Produce.
     DeadLetters {
         /// The id of the request.
         id: RequestId,
@@ -130,7 +129,7 @@ pub enum PeerMessage {
         records: Carried,
     },
     /// The share coordinator's reminder to the leader of a partition: records wait for a group's
-    /// dead-letter topic. Since version 12.
+    /// dead-letter topic.
     DeadLettersWait {
         /// The share group.
         group: String,
@@ -138,7 +137,7 @@ pub enum PeerMessage {
         log: LogId,
     },
     /// Where the leader of the metadata quorum is, for a broker that has fetched from another voter.
-    /// Its metadata may be older than that leader's registration. Since version 13.
+    /// Its metadata may be older than that leader's registration.
     LeaderAddress {
         /// The leader.
         leader: BrokerId,
@@ -146,15 +145,14 @@ pub enum PeerMessage {
         address: String,
     },
     /// `ReplicaAnswer` that restarts tiered logs, with the producers of the records that the follower
-    /// does not copy. Since version 14.
+    /// does not copy.
     AnswerWithProducers {
         /// The answer.
         answer: ReplicaAnswer<Carried>,
         /// The producers of those logs, at the offsets where they restart.
         producers: Vec<(LogId, ProducerTable)>,
     },
-    /// `Request` with the commit markers of a transaction that is copied for a restore. Since
-    /// version 14.
+    /// `Request` with the commit markers of a transaction that is copied for a restore.
     LinkedMarkers {
         /// The id of the request.
         id: RequestId,
@@ -163,9 +161,9 @@ pub enum PeerMessage {
         /// What the marker of each partition names.
         links: Vec<(LogId, CommitLink)>,
     },
-    /// A message about the recovery of the quorum. Since version 15.
+    /// A message about the recovery of the quorum.
     Recovery(RecoveryMessage),
-    /// `Request` with the commit markers of a producer from before a recovery. Since version 15.
+    /// `Request` with the commit markers of a producer from before a recovery.
     DetailedMarkers {
         /// The id of the request.
         id: RequestId,
@@ -235,7 +233,7 @@ pub enum ForwardOutcome {
 pub enum ToController {
     /// The broker asks to be registered.
     Register(RegistrationRequest),
-    /// A heartbeat.
+    /// A heartbeat without a report. Only 1.0.0 sends it, while it knows no active controller.
     Heartbeat(Heartbeat),
     /// The broker needs a block of producer ids.
     ProducerIds(Incarnation),
@@ -247,39 +245,37 @@ pub enum ToController {
     /// replicas have intact copies. The broker asks not to be their leader or an in-sync replica
     /// any more.
     Damaged(Incarnation, Vec<(LogId, LeaderEpoch)>),
-    /// A heartbeat with the broker's state. Since version 3, in place of `Heartbeat`.
+    /// A heartbeat with the broker's state.
     Report(Heartbeat, Report),
     /// `Topics` for a dedicated controller. As in Kafka, the sender's configs shape the topics.
-    /// Since version 3.
     ShapedTopics(Vec<String>, TopicShape),
-    /// The broker asks for a lease on its ACLs, from this time of its clock. Since version 3.
+    /// The broker asks for a lease on its ACLs, from this time of its clock.
     Lease(Incarnation, Instant),
-    /// The broker's logs of partitions without a leader. Since version 4.
+    /// The broker's logs of partitions without a leader.
     Logs(Incarnation, Vec<LogReport>),
-    /// The broker asks that other in-sync replicas lead its partitions. Since version 5.
+    /// The broker asks that other in-sync replicas lead its partitions.
     HandOver(Incarnation, HandOver),
-    /// The broker has compacted these logs beyond their compaction watermarks. Since version 6.
+    /// The broker has compacted these logs beyond their compaction watermarks.
     Compacted(Incarnation, Vec<CompactedLog>),
     /// The broker finds no room to append to these logs, which it follows, and asks to leave their
-    /// ISRs. Since version 8.
+    /// ISRs.
     NoRoom(Incarnation, Vec<LogId>),
-    /// A share group needs this dead-letter topic, which does not exist. Since version 12.
+    /// A share group needs this dead-letter topic, which does not exist.
     DeadLetterTopic(String, TopicShape),
-    /// A part of the report that the balancer has asked for. Since version 13.
+    /// A part of the report that the balancer has asked for.
     Usage(UsageReport),
     /// The broker proposes changes of remote logs that it leads. Without any, it asks only that the
-    /// cluster draws its id for the store. Since version 14.
+    /// cluster draws its id for the store.
     Remote(Vec<RemoteProposal>),
-    /// The remote storage has a manifest with this number, which is ahead of the broker's metadata. Only
-    /// brokers of version 14 send it.
-    ManifestAhead(Offset),
-    /// The broker's settings. They precede its request to be registered. Since version 15.
+    /// No broker sends this. It keeps the numbers of the variants after it.
+    Unused,
+    /// The broker's settings. They precede its request to be registered.
     Settings(Incarnation, Box<BrokerSettings>),
-    /// The broker has read these logs without damage, each in this partition epoch. Since version 15.
+    /// The broker has read these logs without damage, each in this partition epoch.
     Intact(Incarnation, Vec<(LogId, i32)>),
-    /// What the next part of a report for the balancer lacks. Since version 15.
+    /// What the next part of a report for the balancer lacks.
     Trouble(TroubleReport),
-    /// The broker proposes a change of the cluster's standing in its store. Since version 15.
+    /// The broker proposes a change of the cluster's standing in its store.
     Store(Box<StoreChange>),
 }
 
@@ -351,9 +347,9 @@ pub enum FromController {
     /// The broker's ISR proposals for these partition epochs were not applied.
     NotChanged(Incarnation, Vec<(LogId, i32, NotChanged)>),
     /// The result of comparing the broker's wall clock with those of the other brokers, and what
-    /// the clock showed in the report that it is about. Since version 3.
+    /// the clock showed in the report that it is about.
     Clock(Incarnation, ClockVerdict, Timestamp),
-    /// The balancer asks for the sizes of logs and disks, at this time of its clock. Since version 13.
+    /// The balancer asks for the sizes of logs and disks, at this time of its clock.
     ReportUsage(Instant),
 }
 
@@ -377,7 +373,7 @@ pub enum Channel {
     /// Heartbeats, votes, metadata, fetches and all other short messages.
     #[default]
     Control,
-    /// The answers in a follower's window. No other message waits behind them. Since version 7.
+    /// The answers in a follower's window. No other message waits behind them.
     Records,
 }
 
@@ -392,7 +388,7 @@ impl PeerMessage {
                 Channel::Records
             }
             // Heartbeats must not wait behind it.
-            _ if self.forwarded_bytes() > LARGEST_FORWARDED_BEFORE => Channel::Records,
+            _ if self.forwarded_bytes() > LARGEST_ON_CONTROL => Channel::Records,
             _ => Channel::Control,
         }
     }
@@ -405,57 +401,6 @@ impl PeerMessage {
             | PeerMessage::ForwardForRenamed { frame, .. }
             | PeerMessage::Forwarded { outcome: ForwardOutcome::Answer(frame), .. } => frame.len(),
             _ => 0,
-        }
-    }
-
-    /// Returns the first version of the protocol that has this message.
-    pub fn protocol(&self) -> u16 {
-        match self {
-            _ if self.forwarded_bytes() > LARGEST_FORWARDED_BEFORE => 15,
-            PeerMessage::Recovery(_)
-            | PeerMessage::DetailedMarkers { .. }
-            | PeerMessage::ToController(
-                ToController::Settings(..)
-                | ToController::Intact(..)
-                | ToController::Trouble(_)
-                | ToController::Store(_),
-            ) => 15,
-            PeerMessage::AnswerWithProducers { .. }
-            | PeerMessage::LinkedMarkers { .. }
-            | PeerMessage::ToController(ToController::Remote(_) | ToController::ManifestAhead(_)) => {
-                14
-            }
-            PeerMessage::LeaderAddress { .. }
-            | PeerMessage::ToController(ToController::Usage(_))
-            | PeerMessage::FromController(FromController::ReportUsage(_)) => 13,
-            PeerMessage::DeadLetters { .. }
-            | PeerMessage::DeadLettersWait { .. }
-            | PeerMessage::ShareState { question: ShareStateRequest::WriteArchiving(..), .. }
-            | PeerMessage::ToController(ToController::DeadLetterTopic(..)) => 12,
-            PeerMessage::OlderCopy { .. }
-            | PeerMessage::ForwardFor { .. }
-            | PeerMessage::ShareState { .. }
-            | PeerMessage::Request { .. }
-            | PeerMessage::Response { .. }
-            | PeerMessage::ToController(
-                ToController::Report(..) | ToController::ShapedTopics(..) | ToController::Lease(..),
-            )
-            | PeerMessage::FromController(FromController::Clock(..)) => 3,
-            PeerMessage::ToController(ToController::Logs(_, reports)) => {
-                let first = |report: &LogReport| match report.condition {
-                    Condition::Copied => 15,
-                    Condition::Damaged(_) => 8,
-                    _ => 4,
-                };
-                reports.iter().map(first).max().unwrap_or(4)
-            }
-            PeerMessage::ToController(ToController::HandOver(..)) => 5,
-            PeerMessage::ToController(ToController::Compacted(..)) => 6,
-            PeerMessage::ReplicaFetch(ReplicaFetch { window: Some(_), .. })
-            | PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(_), .. }) => 7,
-            PeerMessage::ToController(ToController::NoRoom(..)) => 8,
-            PeerMessage::ForwardForRenamed { .. } => 9,
-            _ => 2,
         }
     }
 

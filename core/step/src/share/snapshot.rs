@@ -74,7 +74,7 @@ pub struct Snapshot {
     pub progress: Progress,
 }
 
-/// A snapshot with records that wait for a dead-letter topic, as brokers send it since version 12
+/// A snapshot with records that wait for a dead-letter topic, as brokers send it
 /// of their protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchivingSnapshot {
@@ -116,7 +116,7 @@ pub enum ShareStateRequest {
     Reset(Vec<(LogId, i64)>),
     /// An operator deletes the state of these topics, or of all.
     Delete(Option<Vec<TopicId>>),
-    /// `Write` with records that wait for a dead-letter topic. Since version 12.
+    /// `Write` with records that wait for a dead-letter topic.
     WriteArchiving(LogId, ArchivingSnapshot),
 }
 
@@ -144,7 +144,7 @@ pub enum Verdict {
     Fenced,
     /// The question may be asked again later.
     Unavailable,
-    /// `Claimed` with records that wait for a dead-letter topic. Since version 12.
+    /// `Claimed` with records that wait for a dead-letter topic.
     ClaimedArchiving(ArchivingSnapshot),
 }
 

@@ -17,7 +17,6 @@ fn name(file: StateFile) -> &'static str {
     match file {
         StateFile::ScrubPosition => "scrub-position",
         StateFile::UsedRecoveryFlag => "recover-quorum-used",
-        StateFile::UnreviewedLogs => "logs-unreviewed",
     }
 }
 
@@ -37,7 +36,7 @@ pub(crate) fn save<D: Disk>(disk: &D, file: StateFile, contents: Option<&[u8]>) 
 
     let saved = match file {
         StateFile::ScrubPosition => write(Durability::Unsynced),
-        StateFile::UsedRecoveryFlag | StateFile::UnreviewedLogs => {
+        StateFile::UsedRecoveryFlag => {
             write(Durability::Synced).and_then(|()| disk.sync(&[], &[""]))
         }
     };
@@ -48,7 +47,7 @@ pub(crate) fn save<D: Disk>(disk: &D, file: StateFile, contents: Option<&[u8]>) 
 pub(crate) fn load<D: Disk>(disk: &D) -> DiskResult<BTreeMap<StateFile, Bytes>> {
     let mut found = BTreeMap::new();
 
-    for file in [StateFile::ScrubPosition, StateFile::UsedRecoveryFlag, StateFile::UnreviewedLogs] {
+    for file in [StateFile::ScrubPosition, StateFile::UsedRecoveryFlag] {
         let contents = checksummed_file::read_sealed(disk, name(file), VERSION)?;
         found.extend(contents.map(|contents| (file, contents)));
     }

@@ -30,14 +30,7 @@ pub(crate) fn check(
 
         let own = || damaged.iter().filter(|(id, _)| *id == log.id).map(|(_, name)| name);
 
-        // Below feature level 14, no manifest may know where a log begins. Its first object then tells.
-        if restored.report.defaults.is_none() && own().any(|name| name.end.0 == log.offsets.start) {
-            continue;
-        }
-
-        let lost =
-            partition.lost.iter().filter(|it| !restored.is_deleted_unnoticed(catalog, log, it));
-        for lost in lost.map(|lost| &lost.offsets) {
+        for lost in partition.lost.iter().map(|lost| &lost.offsets) {
             let has = |offset| own().any(|name| (name.id.base..name.end).contains(&offset));
 
             if !has(lost.start) || !has(lost.end + -1) {

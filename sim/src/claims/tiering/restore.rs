@@ -148,19 +148,6 @@ impl Restored {
         })
     }
 
-    /// Returns whether lost records were deleted before their upload, and the manifest does not know that.
-    /// Below feature level 14, the next upload does not wait for one that does.
-    pub(super) fn is_deleted_unnoticed(
-        &self,
-        catalog: &Catalog,
-        log: &RestoredLog,
-        lost: &LostRange,
-    ) -> bool {
-        let start = catalog.newest.log(log.id).map(|remote| remote.start);
-
-        self.report.defaults.is_none() && Some(lost.offsets.end) <= start
-    }
-
     /// Checks T5.
     pub(crate) fn has_prefixes(&self, catalog: &Catalog) -> Verdict {
         for it in &self.report.partitions {
@@ -169,11 +156,9 @@ impl Restored {
 
             // Only the damage of the last replica may leave a gap.
             let is_skipped = |lost: &LostRange| matches!(lost.why, RemoteError::Unavailable(_));
-            let may_lack = |lost| {
-                catalog.impaired.contains(&log.id) || self.is_deleted_unnoticed(catalog, log, lost)
-            };
+            let may_lack = catalog.impaired.contains(&log.id);
 
-            if !it.lost.iter().all(|lost| is_skipped(lost) && may_lack(lost)) {
+            if !it.lost.iter().all(|lost| is_skipped(lost) && may_lack) {
                 return Err(format!("{of} lacks {:?}", it.lost));
             }
 

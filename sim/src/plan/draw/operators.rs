@@ -7,7 +7,7 @@ use super::pair;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::load_bursts::between;
 use crate::plan::mistake::{CopyKind, Mistake};
-use crate::plan::{Deeds, RELEASED_LEVELS, ServerPlan, UserPlan};
+use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::broker_replacer::BrokerReplacerPlan;
 use crate::world::address::peer_address;
@@ -75,11 +75,9 @@ fn upgrade_in_turn(
     servers: &mut [ServerPlan],
     faults: &mut Vec<FaultPlan>,
 ) {
-    let level = rng.pick(&RELEASED_LEVELS);
     let mut at_ms = rng.below(load_ms / 2);
     for (server, plan) in servers.iter_mut().enumerate() {
         plan.upgraded_at_ms = at_ms;
-        plan.upgraded_from = Some(level);
         faults.push(FaultPlan {
             at_ms,
             what: Fault::Stop { server, down_ms: 10 + rng.below(2_000) },

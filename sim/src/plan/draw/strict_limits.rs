@@ -33,8 +33,7 @@ impl Plan {
     /// Returns the plan, sometimes with strict limits and the restarts that lift them.
     pub(super) fn with_strict_limits(mut self) -> Plan {
         let mut rng = Rng::new(self.seed ^ 0x7374_7269_6374);
-        let has_upgrade = self.servers.iter().any(|server| server.upgraded_at_ms > 0);
-        if has_upgrade || !self.keeps_its_brokers() || !rng.percent(STRICT_PERCENT) {
+        if self.has_upgrade() || !self.keeps_its_brokers() || !rng.percent(STRICT_PERCENT) {
             return self;
         }
 

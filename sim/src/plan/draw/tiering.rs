@@ -3,7 +3,6 @@
 //! metadata, and that clocks mostly agree where there are transactions.
 
 use quipu_base::config::remote::{DELETE_DELAY, UPLOAD_INTERVAL};
-use quipu_metadata::cluster::features::FeatureLevel;
 
 use super::fault_bursts::draw_faults_on;
 use super::{CLOCKS_AGREE_MS, pair};
@@ -26,17 +25,14 @@ impl Plan {
     pub fn with_tiering(mut self) -> Plan {
         let mut rng = Rng::new(self.seed ^ 0x0074_6965_7273);
 
-        // Older releases refuse tiered topics.
-        let tiers = self.first_level() >= FeatureLevel::REMOTE_STORAGE;
         let has_transactions = self.users.iter().any(|it| matches!(it.does, Deeds::Process(_)));
-        let copies = !tiers || rng.percent(70) || has_transactions;
+        let copies = rng.percent(70) || has_transactions;
 
         let configs = draw_broker_configs(&mut rng, self.load_ms, copies);
         self.servers.iter_mut().for_each(|server| server.configs.extend(configs.clone()));
 
         let creators = self.users.iter_mut().filter(|user| matches!(user.does, Deeds::Operate(_)));
-        for topic in creators.flat_map(UserPlan::topics_mut).filter(|it| tiers && !is_compacted(it))
-        {
+        for topic in creators.flat_map(UserPlan::topics_mut).filter(|it| !is_compacted(it)) {
             if rng.percent(85) {
                 tier(&mut rng, topic, self.load_ms);
             }
@@ -61,19 +57,19 @@ impl Plan {
 
         draw_faults_on(&mut rng, &mut self, Trigger::Upload);
 
-        let mut deeds = self.draw_deeds(&mut rng, tiers);
+        let mut deeds = self.draw_deeds(&mut rng);
         let sequel = self.draw_sequel(&mut rng, &mut deeds);
         self.draw_cluster_settings(&mut rng);
         self.bucket = Some(BucketPlan { faults, restores_at_ms, keeps_partitions, deeds, sequel });
         self
     }
 
-    fn draw_deeds(&mut self, rng: &mut Rng, tiers: bool) -> Vec<(u64, BucketDeed)> {
+    fn draw_deeds(&mut self, rng: &mut Rng) -> Vec<(u64, BucketDeed)> {
         let load_ms = self.load_ms;
         let mut deeds = Vec::new();
 
         let creators = self.users.iter_mut().filter(|user| matches!(user.does, Deeds::Operate(_)));
-        for topic in creators.flat_map(UserPlan::topics_mut).filter(|it| tiers && may_expire(it)) {
+        for topic in creators.flat_map(UserPlan::topics_mut).filter(|it| may_expire(it)) {
             if value_of(topic, ENABLE).is_none() || !rng.percent(25) {
                 continue;
             }
@@ -131,11 +127,7 @@ impl Plan {
         // The only broker that is left would decide alone.
         let may_shrink =
             self.has_user(|it| matches!(it, Deeds::Replace(_) | Deeds::Decommission(_)));
-        if self.servers.len() >= 3
-            && !may_shrink
-            && self.first_level() == FeatureLevel::NEWEST
-            && rng.percent(30)
-        {
+        if self.servers.len() >= 3 && !may_shrink && rng.percent(30) {
             let odd = rng.below(self.servers.len() as u64) as usize;
             self.servers[odd].configs.retain(|(name, _)| name != UPLOAD_INTERVAL);
         }

@@ -1,8 +1,7 @@
-//! Greetings between the brokers of a scenario, and older releases, which do not send every
-//! message.
+//! Greetings between the brokers of a scenario.
 //!
 //! Where brokers greet one another, they do so before the first message between two of their runs.
-//! Without greetings, all brokers are taken to support only the first feature level.
+//! Without greetings, no broker knows the release or the runs of another.
 
 use std::collections::BTreeSet;
 
@@ -41,11 +40,6 @@ impl Cluster {
         let protocol = one.protocol.min(other.protocol);
         self.step(to, Input::Greeted { by: PeerIdentity { protocol, ..one } });
         self.step(from, Input::Greeted { by: PeerIdentity { protocol, ..other } });
-    }
-
-    /// Returns true if the receiver's release can read a message. Other messages are not sent.
-    pub(super) fn reads(&self, letter: &Letter) -> bool {
-        letter.message.protocol() <= self.nodes[letter.to].supports.oldest_protocol()
     }
 
     /// Tells a broker that its streams to another one are gone.

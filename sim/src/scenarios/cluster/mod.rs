@@ -149,7 +149,7 @@ impl Cluster {
 
     fn deliver(&mut self, letter: &Letter) {
         self.greet(letter);
-        if self.nodes[letter.to].process.is_some() && self.reads(letter) {
+        if self.nodes[letter.to].process.is_some() {
             let from = BrokerId(letter.from as i32 + 1);
             self.events.hears(letter);
             self.step(letter.to, Input::Peer { from, message: letter.message.clone() });

@@ -7,7 +7,7 @@
 //! | `unmount 1`, `mount 1` | puts an empty disk in place of that of a broker that is down; puts its own disk back |
 //! | `voters` | prints the voters, by the committed metadata of each broker |
 //! | `clock 1 ahead=864000000` | sets the wall clock of a machine ahead by so many ms |
-//! | `release 1 old`, `release 1 new` | gives a broker that is down the release before feature levels, or this one |
+//! | `release 1 old`, `release 1 new` | gives a broker that is down the previous release, or this one |
 //! | `unlinked 1 at=2,3` | tells brokers that their streams to broker 1 are gone |
 //! | `use t` | asks where a topic is, which creates the topic on first use |
 //! | `use-group g` | asks who coordinates a group, which creates the topic of group offsets on first use |
@@ -54,7 +54,7 @@ impl Cluster {
                 assert!(self.nodes[at].process.is_none(), "only a broker that is down is upgraded");
                 let is_old = arguments.words.contains(&"old");
                 self.nodes[at].supports =
-                    if is_old { FeatureLevel::FIRST } else { FeatureLevel::NEWEST };
+                    if is_old { FeatureLevel::OLDEST } else { FeatureLevel::NEWEST };
             }),
             "unlinked" => {
                 let from = BrokerId(named(arguments)[0] as i32 + 1);

@@ -49,7 +49,7 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             ToController::Usage(..) => "usage",
             ToController::Remote(_) => "remote",
             ToController::Store(_) => "store",
-            ToController::ManifestAhead(_) => "manifest-ahead",
+            ToController::Unused => "unused",
         },
         PeerMessage::FromController(message) => kind_of_answer(message),
         PeerMessage::ReplicaFetch(_) => "replica-fetch",

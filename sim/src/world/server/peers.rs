@@ -111,8 +111,7 @@ impl Server {
     /// Handles a message from another broker.
     pub fn told_by(&mut self, around: &mut Around<'_>, from: usize, frame: Bytes) {
         let message = frame::decode(frame).expect("what was encoded is decoded");
-        if self.process.as_ref().is_none_or(|p| message.protocol() > p.greeting.protocol) {
-            // A link drops messages that the other side cannot decode.
+        if self.process.is_none() {
             return;
         }
         let (now, me) = (around.queue.now(), self.id + 1);

@@ -61,7 +61,7 @@ impl Server {
 
         let config = BrokerConfig::new(settings(&configs));
         let supports = match around.queue.now() < self.upgraded_at_ms * 1000 {
-            true => self.first_level,
+            true => FeatureLevel::OLDEST,
             false => FeatureLevel::NEWEST,
         };
         let options = self.store_options(&config);

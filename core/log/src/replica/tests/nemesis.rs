@@ -61,7 +61,7 @@ fn strike(world: &mut World) {
 pub(super) fn round(seed: u64) -> World {
     let mut world = World::new(BROKERS as i32, LOGS as u8, seed);
     world.min_isr = 1 + (seed % 2) as usize;
-    world.window_bytes = (seed >= SEEDS / 2).then_some(2 * LIMITS.max_bytes);
+    world.window_bytes = if seed >= SEEDS / 2 { 2 * LIMITS.max_bytes } else { 0 };
     world.run(2_000);
     for _ in 0..FAULTS {
         strike(&mut world);

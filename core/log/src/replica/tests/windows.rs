@@ -61,7 +61,7 @@ impl Link {
             max_bytes: size as u32,
         };
         let mut asking = ReplicaFetcher::new(LEADER, RUN, limits);
-        asking.set_window(Some((window * size) as u32));
+        asking.set_window((window * size) as u32);
         asking.follow(log_id(0));
 
         let serving = Serving::new(Duration::from_millis(500));

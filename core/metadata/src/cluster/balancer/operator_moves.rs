@@ -11,15 +11,16 @@ use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::MetadataRecord;
 
-/// Returns the record that pins these partitions, if the cluster has a balancer.
+/// Returns the record that pins these partitions, unless the broker is standalone and so has no
+/// level and no balancer.
 pub fn pin(image: &MetadataImage, logs: Vec<LogId>) -> Option<MetadataRecord> {
-    let is_needed = !logs.is_empty() && image.level() >= FeatureLevel::BALANCER;
+    let is_needed = !logs.is_empty() && image.level() >= FeatureLevel::OLDEST;
     is_needed.then(|| BalancerRecord::Pinned(logs).into())
 }
 
 /// Returns the records for the brokers that an operator's reassignments empty, or fill again.
 pub fn exclusions(image: &MetadataImage, changes: &[MetadataRecord]) -> Vec<MetadataRecord> {
-    if image.level() < FeatureLevel::BALANCER {
+    if image.level() < FeatureLevel::OLDEST {
         return Vec::new();
     }
 

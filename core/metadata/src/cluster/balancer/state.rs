@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::registered_broker::DirectoryId;
 
-/// A change of the balancer's state. Since feature level 12.
+/// A change of the balancer's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BalancerRecord {
     /// The cluster is new, so the balancer is on unless a config says otherwise.

@@ -87,10 +87,6 @@ fn invalid_registrations_are_refused() {
     let mut twice = request(2, 1, 2);
     twice.endpoints.push(twice.endpoints[0].clone());
     assert_eq!(stage.register(twice), ErrorCode::INVALID_REGISTRATION);
-    assert_eq!(
-        stage.register(RegistrationRequest { endpoints: Vec::new(), ..request(2, 1, 2) }),
-        ErrorCode::INVALID_REGISTRATION
-    );
     stage.fold([MetadataRecord::QuorumFormed {
         cluster_id: "d".into(),
         voters: [(BrokerId(1), [1; 16])].into(),

@@ -1,7 +1,6 @@
 //! Which reports raise a compaction watermark, and which replicas hold it back.
 
 use super::*;
-use crate::cluster::features::FeatureLevel;
 use crate::cluster::tests::{Stage, ids, request};
 
 const DAY_MS: i64 = 86_400_000;
@@ -129,9 +128,6 @@ fn unclean_election_takes_the_watermark_back() {
 #[test]
 fn watermarks_are_in_snapshots_until_the_topic_is_deleted() {
     let mut partition = Partition::new(&[]);
-    partition
-        .stage
-        .fold([MetadataRecord::FeatureLevelRaised { level: FeatureLevel::COMPACTION_WATERMARKS }]);
 
     partition.report(&[1, 2, 3], 90);
     let snapshot = partition.stage.image.encode();

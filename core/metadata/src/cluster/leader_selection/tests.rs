@@ -27,12 +27,10 @@ fn rules(awake: &[i32], min_isr: usize) -> Rules {
 fn after(state: &PartitionState, target: Target, rules: &Rules) -> PartitionState {
     let awake = |b: BrokerId| rules.awake.contains(&b.0);
     let context = ChangeContext {
-        checks_staying: false,
         acceptable: &awake,
         min_isr: MinIsr::new(rules.min_isr),
         election: rules.election,
         lost: rules.lost,
-        compares_logs: false,
     };
     let mut next = state.clone();
     if let Some(change) = change(state, target, &context) {
@@ -86,7 +84,9 @@ fn replicas_stay_eligible_only_below_min_isr() {
     assert_eq!(parts(&one), (Some(1), vec![1], vec![2]));
     let none = left(&one, 1, &rules(&[], 2));
     assert_eq!(parts(&none), (None, vec![], vec![1, 2]));
-    let back = after(&none, Target::of(&none), &rules(&[2], 2));
+    assert_eq!(after(&none, Target::of(&none), &rules(&[2], 2)), none, "logs are compared first");
+    let chosen = Rules { election: Election::Chosen(BrokerId(2)), ..rules(&[2], 2) };
+    let back = after(&none, Target::of(&none), &chosen);
     assert_eq!(parts(&back), (Some(2), vec![2], vec![1]));
     let joined =
         after(&back, Target { isr: ids(&[1, 2]), ..Target::of(&back) }, &rules(&[1, 2], 2));
@@ -99,7 +99,8 @@ fn sufficient_isr_clears_elr_after_election() {
     (none.leader, none.isr, none.elr) = (None, Vec::new(), ids(&[1, 2]));
     // min.insync.replicas was lowered to 1 in the meantime. Broker 2 now commits alone, so broker 1
     // must not lead after it.
-    let back = after(&none, Target::of(&none), &rules(&[2], 1));
+    let chosen = Rules { election: Election::Chosen(BrokerId(2)), ..rules(&[2], 1) };
+    let back = after(&none, Target::of(&none), &chosen);
     assert_eq!(parts(&back), (Some(2), vec![2], vec![]));
 }
 
@@ -180,10 +181,10 @@ fn reassignment_completes_when_remaining_replicas_are_in_sync() {
 
 #[test]
 fn removed_replica_raises_leader_epoch() {
-    let mut moving = state(&[1, 2]);
-    moving.removing = ids(&[2]);
-    let done = after(&moving, Target::of(&moving), &rules(&[1, 2], 1));
-    assert_eq!((done.replicas.clone(), done.leader), (ids(&[1]), Some(BrokerId(1))));
+    let mut moving = state(&[1, 3, 2]);
+    (moving.adding, moving.removing) = (ids(&[3]), ids(&[2]));
+    let done = after(&moving, Target::of(&moving), &rules(&[1, 2, 3], 1));
+    assert_eq!((done.replicas.clone(), done.leader), (ids(&[1, 3]), Some(BrokerId(1))));
     assert_eq!(done.leader_epoch, LeaderEpoch(1));
 }
 
@@ -191,9 +192,7 @@ fn removed_replica_raises_leader_epoch() {
 fn unchanged_state_gives_no_change() {
     let awake = |_: BrokerId| true;
     let context = ChangeContext {
-        checks_staying: false,
         acceptable: &awake,
-        compares_logs: false,
         min_isr: MinIsr::new(1),
         election: Election::Online,
         lost: None,

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::cluster::elect_leaders::elect;
+use crate::cluster::features::FeatureLevel;
 use crate::cluster::leader_selection::Election;
 use crate::cluster::partition::PartitionState;
 use crate::cluster::tests::{Stage, code, ids, parts};
@@ -55,22 +56,23 @@ fn a_reassignment_adds_first_and_removes_once_all_are_in_sync() {
 #[test]
 fn reassignment_does_not_leave_only_silent_replicas() {
     let mut stage = stage();
-    let asks = |stage: &Stage, replicas: &[i32], silent: &[i32]| {
-        code(reassign(&stage.view(), &wanted(Some(replicas)), true, &ids(silent)))
+    let asks = |stage: &Stage, replicas: Option<&[i32]>, silent: &[i32]| {
+        code(reassign(&stage.view(), &wanted(replicas), true, &ids(silent)))
     };
-    assert_eq!(asks(&stage, &[2], &[2]), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
-    assert_eq!(asks(&stage, &[2], &[1]), ErrorCode::NONE);
-    assert_eq!(asks(&stage, &[3], &[3]), ErrorCode::NONE, "1 and 2 stay until 3 has all");
-    catch_up(&mut stage, &[1]);
-    assert_eq!(asks(&stage, &[1], &[1]), ErrorCode::NONE, "2 has not got all either");
+    assert_eq!(asks(&stage, Some(&[3]), &[3]), ErrorCode::NONE, "1 and 2 stay until 3 has all");
+
+    ask(&mut stage, Some(&[3, 4]));
+    catch_up(&mut stage, &[1, 3]);
+    assert_eq!(asks(&stage, None, &[1]), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    assert_eq!(asks(&stage, None, &[3]), ErrorCode::NONE);
 }
 
 #[test]
-fn a_reassignment_to_replicas_that_are_all_in_sync_is_done_at_once() {
+fn lower_factor_waits_until_the_replicas_that_stay_are_checked() {
     let mut stage = stage();
     assert_eq!(ask(&mut stage, Some(&[2])), ErrorCode::NONE);
-    assert_eq!(lists(stage.state("t", 0)), [ids(&[2]), ids(&[]), ids(&[])]);
-    assert_eq!(stage.state("t", 0).leader, Some(BrokerId(2)));
+    assert_eq!(lists(stage.state("t", 0)), [ids(&[2, 1]), ids(&[]), ids(&[1])]);
+    assert_eq!(stage.state("t", 0).replicas_to_check(), ids(&[2]));
     let records = stage.log.len();
     assert_eq!(ask(&mut stage, Some(&[2])), ErrorCode::NONE);
     assert_eq!(stage.log.len(), records, "there is nothing to do");
@@ -81,7 +83,6 @@ fn cancelled_reassignment_restores_original_replicas() {
     let mut stage = stage();
     assert_eq!(ask(&mut stage, None), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS);
     ask(&mut stage, Some(&[3, 4]));
-    catch_up(&mut stage, &[1, 2, 3]);
     assert_eq!(ask(&mut stage, Some(&[5, 2])), ErrorCode::NONE);
     assert_eq!(lists(stage.state("t", 0)), [ids(&[5, 2, 1]), ids(&[5]), ids(&[1])]);
     assert_eq!(parts(stage.state("t", 0)), (Some(1), vec![2, 1], vec![]));
@@ -159,7 +160,7 @@ fn unclean_election_of_the_only_new_replica_completes_a_reassignment() {
 #[test]
 fn cancelled_replica_that_is_in_sync_stays_until_the_others_are_checked() {
     let mut stage = stage();
-    stage.fold([MetadataRecord::FeatureLevelRaised { level: FeatureLevel::SAFEGUARDS }]);
+    stage.fold([MetadataRecord::FeatureLevelRaised { level: FeatureLevel::OLDEST }]);
     ask(&mut stage, Some(&[3, 4]));
     catch_up(&mut stage, &[1, 3]);
 
@@ -178,7 +179,7 @@ fn cancelled_replica_that_is_in_sync_stays_until_the_others_are_checked() {
 #[test]
 fn replaced_reassignment_has_its_earlier_copy_checked() {
     let mut stage = stage();
-    stage.fold([MetadataRecord::FeatureLevelRaised { level: FeatureLevel::SAFEGUARDS }]);
+    stage.fold([MetadataRecord::FeatureLevelRaised { level: FeatureLevel::OLDEST }]);
     ask(&mut stage, Some(&[3, 4]));
     catch_up(&mut stage, &[1, 2, 3]);
 

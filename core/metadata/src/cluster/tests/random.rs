@@ -12,7 +12,9 @@ use quipu_protocol::mix::mix;
 use super::{Stage, ids, quiet, request};
 use crate::cluster::alter_partition::{AlterPartition, IsrMember, alter_partition};
 use crate::cluster::broker_registration::{RegistrationRequest, register, unregister};
-use crate::cluster::elect_leaders::{elect, elect_leaderless, rebalance, settle_eligible};
+use crate::cluster::elect_leaders::{
+    Choice, elect, elect_chosen, elect_leaderless, rebalance, settle_eligible,
+};
 use crate::cluster::heartbeats::{Heartbeat, fence, heartbeat};
 use crate::cluster::image::MetadataImage;
 use crate::cluster::leader_selection::Election;
@@ -155,6 +157,9 @@ impl World {
         if let Ok((_, records)) = heartbeat(&view, &mut self.stage.liveness, beat, now, end) {
             self.take("heartbeat", records, Cause::Plain);
         }
+
+        let compared = compare_logs(&self.stage);
+        self.take("compare", compared, Cause::Plain);
     }
 
     fn expire(&mut self) {
@@ -303,6 +308,17 @@ impl World {
     }
 }
 
+/// Elects an active eligible replica wherever there is no leader, as a comparison of the logs would.
+fn compare_logs(stage: &Stage) -> Vec<MetadataRecord> {
+    let leaderless = stage.image.partitions_after(None).filter(|(_, state)| state.leader.is_none());
+    let elected = leaderless.filter_map(|(log, state)| {
+        let leader = state.elr.iter().find(|broker| stage.image.is_active(**broker))?;
+        Some(elect_chosen(&stage.view(), log, *leader, Choice::Compared))
+    });
+
+    elected.flatten().collect()
+}
+
 /// Checks the invariants that hold after every record, even in the middle of a decision.
 fn look(before: &MetadataImage, record: &MetadataRecord, after: &MetadataImage) {
     for (topic, partition, state) in after.partitions() {
@@ -344,6 +360,7 @@ fn random_decisions_keep_committed_records_electable() {
     let kinds = [
         "register",
         "heartbeat",
+        "compare",
         "fence",
         "alter",
         "elect preferred",
@@ -380,6 +397,8 @@ fn unfenced_broker_leads_partitions_where_it_was_last_in_sync() {
             kept
         });
         stage.beat(last, 1);
+        assert_eq!(stage.state("t", 0).leader, None, "the logs are compared first");
+        stage.fold(compare_logs(&stage));
         assert_eq!(stage.state("t", 0).leader, Some(BrokerId(last)));
     }
 }

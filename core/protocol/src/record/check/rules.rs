@@ -49,12 +49,6 @@ pub struct Itself {
     pub feature_level: u16,
     /// The newest feature level that this release supports.
     pub supported_level: u16,
-    /// Whether all brokers of the cluster support transactions.
-    pub transactions: bool,
-    /// Whether all brokers of the cluster support the requests of Kafka 4.4.
-    pub kafka_4_4: bool,
-    /// Whether share groups can have dead-letter topics.
-    pub dead_letters: bool,
 }
 
 /// The ids by which clients know a broker.

@@ -44,7 +44,7 @@ const BYTES: [(&str, &str); 12] = [
 ];
 
 #[test]
-fn recoveries_and_intact_logs_have_the_bytes_of_version_15() {
+fn recoveries_and_intact_logs_keep_their_bytes() {
     let state = NodeState {
         epoch: LeaderEpoch(1),
         log_end: OffsetAndEpoch { epoch: LeaderEpoch(2), end: Offset(3) },
@@ -63,7 +63,6 @@ fn recoveries_and_intact_logs_have_the_bytes_of_version_15() {
 
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
 
-    assert!(messages.iter().all(|message| message.protocol() == 15));
     assert_eq!(
         messages.map(|message| hex(&joined(&message))),
         [
@@ -75,7 +74,7 @@ fn recoveries_and_intact_logs_have_the_bytes_of_version_15() {
 }
 
 #[test]
-fn every_kind_of_message_has_the_bytes_of_version_1() {
+fn every_kind_of_message_keeps_its_bytes() {
     let now: Vec<(&str, String)> = every_kind()
         .iter()
         .map(|(name, message)| {
@@ -101,7 +100,7 @@ fn log_report() -> LogReport {
 }
 
 #[test]
-fn log_reports_have_the_bytes_of_version_4() {
+fn log_reports_keep_their_bytes() {
     let message = PeerMessage::ToController(ToController::Logs(Incarnation(8), vec![log_report()]));
 
     let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
@@ -109,11 +108,10 @@ fn log_reports_have_the_bytes_of_version_4() {
         bytes,
         "00000025000000210001090801070707070707070707070707070707070206080a0c01040802010212"
     );
-    assert_eq!(message.protocol(), 4);
 }
 
 #[test]
-fn hand_overs_have_the_bytes_of_version_5() {
+fn hand_overs_keep_their_bytes() {
     let hex = |request| -> String {
         let message = PeerMessage::ToController(ToController::HandOver(Incarnation(5), request));
         joined(&message).iter().map(|byte| format!("{byte:02x}")).collect()
@@ -128,18 +126,17 @@ fn hand_overs_have_the_bytes_of_version_5() {
 }
 
 #[test]
-fn compaction_reports_have_the_bytes_of_version_6() {
+fn compaction_reports_keep_their_bytes() {
     let log = LogId { topic: TopicId([7; 16]), partition: 1 };
     let report = CompactedLog { log, epoch: LeaderEpoch(2), below: Offset(3) };
     let message = PeerMessage::ToController(ToController::Compacted(Incarnation(5), vec![report]));
 
     let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(bytes, "0000001c0000001800010b050107070707070707070707070707070707020406");
-    assert_eq!(message.protocol(), 6);
 }
 
 #[test]
-fn windows_have_the_bytes_of_version_7() {
+fn windows_keep_their_bytes() {
     let log = LogId { topic: TopicId([7; 16]), partition: 1 };
     let about = Some(OffsetAndEpoch { epoch: LeaderEpoch(2), end: Offset(3) });
     let news =
@@ -152,7 +149,7 @@ fn windows_have_the_bytes_of_version_7() {
         partitions: Vec::new(),
         gone: Vec::new(),
         max_bytes: 100,
-        window: Some(Window { taken: 6, bytes: 127 }),
+        window: Window { taken: 6, bytes: 127 },
     };
     let answer = ReplicaAnswer {
         correlation: 9,
@@ -170,7 +167,7 @@ fn windows_have_the_bytes_of_version_7() {
         ),
     ] {
         let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!((bytes.as_str(), message.protocol()), (pinned, 7));
+        assert_eq!(bytes, pinned);
 
         let decoded = decode(rest(&message)).expect("it was encoded");
         assert_eq!(format!("{decoded:?}"), format!("{message:?}"));
@@ -178,7 +175,7 @@ fn windows_have_the_bytes_of_version_7() {
 }
 
 #[test]
-fn damaged_tails_and_full_followers_have_the_bytes_of_version_8() {
+fn damaged_tails_and_full_followers_keep_their_bytes() {
     let log = LogId { topic: TopicId([7; 16]), partition: 1 };
     let report = LogReport { condition: Condition::Damaged(Offset(10)), ..log_report() };
 
@@ -194,25 +191,22 @@ fn damaged_tails_and_full_followers_have_the_bytes_of_version_8() {
     ] {
         let message = PeerMessage::ToController(message);
         let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!((bytes.as_str(), message.protocol()), (pinned, 8));
+        assert_eq!(bytes, pinned);
     }
 }
 
 #[test]
-fn details_of_a_commit_have_the_bytes_of_version_15() {
+fn details_of_a_commit_keep_their_bytes() {
     let id = RequestId { run: Incarnation(5), number: 7, settled: 6 };
     let details = CommitDetails { links: Vec::new(), lasted: Some(Timestamp(1)..Timestamp(2)) };
     let message = PeerMessage::DetailedMarkers { id, frame: vec![9], details };
 
     let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(
-        (bytes.as_str(), message.protocol()),
-        ("0000000f0000000b0014050706010900010204", 15)
-    );
+    assert_eq!(bytes, "0000000f0000000b0014050706010900010204");
 }
 
 #[test]
-fn forwarded_users_have_the_bytes_of_versions_3_and_9() {
+fn forwarded_users_keep_their_bytes() {
     let id = ForwardId { epoch: LeaderEpoch(2), run: Incarnation(5), correlation: 7, settled: 6 };
     let origin = Origin { user: Some("a".into()), host: "h".into(), ..Origin::default() };
 
@@ -220,17 +214,17 @@ fn forwarded_users_have_the_bytes_of_versions_3_and_9() {
     let former_user = FormerUser { name: "b".into(), is_derivable: true };
     let renamed = PeerMessage::ForwardForRenamed { id, frame: vec![9], origin, former_user };
 
-    for (message, pinned, protocol) in [
-        (single, "000000130000000f000b04050706010901016100016800", 3),
-        (renamed, "0000001600000012000d04050706010901016100016800016201", 9),
+    for (message, pinned) in [
+        (single, "000000130000000f000b04050706010901016100016800"),
+        (renamed, "0000001600000012000d04050706010901016100016800016201"),
     ] {
         let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!((bytes.as_str(), message.protocol()), (pinned, protocol));
+        assert_eq!(bytes, pinned);
     }
 }
 
 #[test]
-fn share_state_and_dead_letters_have_the_bytes_of_versions_3_and_12() {
+fn share_state_and_dead_letters_keep_their_bytes() {
     let log = LogId { topic: TopicId([7; 16]), partition: 1 };
     let id = RequestId { run: Incarnation(5), number: 7, settled: 6 };
     let snapshot = |archiving| {
@@ -257,18 +251,15 @@ fn share_state_and_dead_letters_have_the_bytes_of_versions_3_and_12() {
         PeerMessage::ToController(create),
     ];
     let pinned = [
-        ("0000002500000021000c05070601670107070707070707070707070707070707020204060102040608", 3),
-        (
-            "0000002800000024000c05070601670507070707070707070707070707070707020204060102040608010101",
-            12,
-        ),
-        ("0000001b0000001701000e0507060707070707070707070707070707070702", 12),
-        ("0000001900000015000f01670707070707070707070707070707070702", 12),
-        ("0000000b0000000700010d01640206", 12),
+        "0000002500000021000c05070601670107070707070707070707070707070707020204060102040608",
+        "0000002800000024000c05070601670507070707070707070707070707070707020204060102040608010101",
+        "0000001b0000001701000e0507060707070707070707070707070707070702",
+        "0000001900000015000f01670707070707070707070707070707070702",
+        "0000000b0000000700010d01640206",
     ];
 
     for (message, pinned) in messages.iter().zip(pinned) {
-        assert_eq!((hex(&joined(message)).as_str(), message.protocol()), pinned);
+        assert_eq!(hex(&joined(message)), pinned);
     }
 
     let claimed = Verdict::ClaimedArchiving(snapshot(Some(Reason::Rejected)).into());
@@ -276,7 +267,7 @@ fn share_state_and_dead_letters_have_the_bytes_of_versions_3_and_12() {
 }
 
 #[test]
-fn usage_reports_and_addresses_have_the_bytes_of_version_13() {
+fn usage_reports_and_addresses_keep_their_bytes() {
     let report = UsageReport {
         asked_at: Instant(5),
         sizes: vec![(LogId { topic: TopicId([7; 16]), partition: 1 }, 3)],
@@ -298,6 +289,6 @@ fn usage_reports_and_addresses_have_the_bytes_of_version_13() {
         ),
     ] {
         let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!((bytes.as_str(), message.protocol()), (pinned, 13));
+        assert_eq!(bytes, pinned);
     }
 }
