@@ -5,9 +5,11 @@ use std::process::Command;
 
 use crate::process::{cargo, command, root};
 
-/// A profile in which the server is optimized.
+/// A profile in which the server is built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Profile {
+    /// The build of `cargo test`, with overflow checks and debug assertions.
+    Debug,
     /// The build of the README, which shares its compiled packages with the simulator.
     Release,
     /// The build of the packages, with link-time optimization.
@@ -15,16 +17,18 @@ pub(crate) enum Profile {
 }
 
 impl Profile {
-    /// Returns the profile that has this name for cargo.
+    /// Returns the profile that has this name.
     pub(crate) fn named(name: &str) -> Result<Profile, String> {
-        let found =
-            [Profile::Release, Profile::Packaging].into_iter().find(|one| one.name() == name);
-        found.ok_or_else(|| format!("`{name}` is no profile; write `release` or `packaging`"))
+        let all = [Profile::Debug, Profile::Release, Profile::Packaging];
+        let found = all.into_iter().find(|one| one.name() == name);
+
+        found.ok_or(format!("`{name}` is no profile; write `debug`, `release` or `packaging`"))
     }
 
-    /// Returns cargo's name for it.
+    /// Returns the name of its directory in `target`.
     pub(crate) fn name(self) -> &'static str {
         match self {
+            Profile::Debug => "debug",
             Profile::Release => "release",
             Profile::Packaging => "packaging",
         }
@@ -42,12 +46,6 @@ pub(crate) fn target() -> PathBuf {
         .map_or_else(|| root().join("target"), |dir| root().join(dir))
 }
 
-/// Returns the path of the server without optimizations. Cargo builds it for the server's own
-/// integration tests.
-pub(crate) fn debug_server() -> PathBuf {
-    target().join("debug").join("quipu")
-}
-
 /// Returns the path of the event simulator, as [`simulator`] builds it.
 pub(crate) fn built_simulator() -> PathBuf {
     target().join("release").join("quipu-sim")
@@ -55,9 +53,20 @@ pub(crate) fn built_simulator() -> PathBuf {
 
 /// Builds the server. With the profile of the packages, it has their allocator, too.
 pub(crate) fn server(profile: Profile) -> Command {
-    let mut build = cargo(&["build", "--profile", profile.name(), "--locked", "-p", "quipu"]);
+    if profile == Profile::Debug {
+        return like_the_tests(&["--bin=quipu"]);
+    }
 
+    let mut build = cargo(&["build", "--profile", profile.name(), "--locked", "-p", "quipu"]);
     build.args((profile == Profile::Packaging).then_some("--features=jemalloc"));
+    build
+}
+
+/// Builds these targets on the packages that `cargo test` has compiled. An example is selected
+/// too, because cargo then gives the dependencies the features that they have in tests.
+pub(crate) fn like_the_tests(targets: &[&str]) -> Command {
+    let mut build = cargo(&["build", "--workspace", "--locked", "--example=until_broken"]);
+    build.args(targets);
     build
 }
 

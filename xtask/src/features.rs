@@ -31,7 +31,7 @@ pub(crate) fn violations() -> Result<Vec<String>, String> {
 }
 
 /// Returns a line `NAME VERSION: FEATURES` for each use of a package.
-fn tree(selection: &[&str]) -> Result<String, String> {
+pub(crate) fn tree(selection: &[&str]) -> Result<String, String> {
     let mut tree = cargo(&["tree", "--locked", "--prefix=none", "--format={p}: {f}"]);
     tree.args(selection);
     output(tree)

@@ -5,7 +5,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use crate::process::{Tally, root, run};
@@ -60,14 +59,9 @@ pub(crate) fn fuzz(target: &str, args: &[&str]) -> Result<(), String> {
         ));
     }
 
-    run(builds::simulator(), BUILD_LIMIT).1?;
-    run(build(), BUILD_LIMIT).1?;
+    run(planted_bugs::planter(), BUILD_LIMIT).1?;
+    run(planted_bugs::build(), BUILD_LIMIT).1?;
     fuzz_for(target, seconds)
-}
-
-/// Returns the command that builds all targets. They share the build of the planted bugs.
-pub(crate) fn build() -> Command {
-    planted_bugs::build()
 }
 
 /// Runs each target with the same number of inputs on every machine.

@@ -2,12 +2,12 @@
 
 mod builds;
 mod changes;
+mod clippy;
 mod dependencies;
 mod documents;
 mod features;
 mod fuzz;
 mod instructions;
-mod licences;
 mod lines;
 mod linters;
 mod planted_bugs;
@@ -43,11 +43,11 @@ cargo xtask COMMAND
   test --except STEP..          all but the named steps
   release [[--except] STEP..]   `test` with the packages' server, slow tests, and searches from FIRST_SEED or the commit's seed;
                                 it continues an interrupted run, and SEEDS=A..B gives a search other seeds
-  release --table               the results of `release` so far, as the manual shows them
+  release --table               the results of `release` so far, as a Markdown table
   prove --minutes N             long searches share N minutes: chaos, fuzzing, planted bugs, drawn seeds of both simulators
   prove --minutes N --except SEARCH..  all but the named searches
   steps                         the steps of `test` and `release`, and those that run only when named
-  dependencies                  licences, sources, banned crates and features alone
+  dependencies                  banned crates, second versions and features alone
   wire-schema                   the wire tables, field by field: MESSAGE VERSION PATH TYPE NULL TAG
   madsim [--seed N|--seeds A..B] the shell in the deterministic simulator, one run a seed
   lines [SEEDS]                 which lines of core the simulators reach (needs `rustup component add llvm-tools`)

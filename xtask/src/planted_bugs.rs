@@ -1,12 +1,14 @@
 //! The planted bugs, each of which a claim of the simulator must detect, and the build that has them.
 
+use std::ops::Range;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
 use crate::builds;
 use crate::process::{Ending, Tally, command, follow};
 use crate::report::Outcome;
-use crate::simulators::{mutants, simulator};
+use crate::simulators::{mutants, with_madsim_seeds};
 
 /// The approximate time until drawn seeds detect a rare bug.
 const ONE_BUG: Duration = Duration::from_secs(60);
@@ -14,34 +16,36 @@ const ONE_BUG: Duration = Duration::from_secs(60);
 /// More bugs than there are, so that all are planted, in an order that depends on the commit.
 const ALL: usize = 10_000;
 
+/// Builds the simulator that plants the bugs. It needs no optimization for that.
+pub(crate) fn planter() -> Command {
+    builds::like_the_tests(&["--bin=quipu-sim"])
+}
+
 /// Builds a copy of the sources with overflow checks, libFuzzer's counters, and each bug behind a
-/// switch. The simulator must have been built.
+/// switch. The [`planter`] must have been built.
 pub(crate) fn build() -> Command {
-    simulator(&["mutants", "--build"])
+    command(&builds::target().join("debug/quipu-sim").to_string_lossy(), &["mutants", "--build"])
 }
 
-/// Runs a program of that build with every bug switched off: `quipu-sim`, or a fuzz target.
+/// Returns the path of a program of that build: `quipu-sim`, or a fuzz target.
+pub(crate) fn checked_program(name: &str) -> PathBuf {
+    builds::target().join("mutants/debug").join(name)
+}
+
+/// Runs a program of that build.
 pub(crate) fn checked(program: &str, arguments: &[&str]) -> Command {
-    let path = builds::target().join("mutants/release").join(program);
-    let mut checked = command(&path.to_string_lossy(), arguments);
-    checked.env_remove("QUIPU_PLANTED_BUG");
-    checked
+    command(&checked_program(program).to_string_lossy(), arguments)
 }
 
-/// Runs the simulator that has overflow checks.
-pub(crate) fn checked_simulator(arguments: &[&str]) -> Command {
-    checked("quipu-sim", arguments)
-}
-
-/// Runs the stored plan of each bug.
-pub(crate) fn replay() -> Command {
-    simulator(&["mutants", "--no-build"])
+/// Runs the tests of the shell on madsim in that build, with each of these seeds.
+pub(crate) fn shell_tests(seeds: &Range<u64>) -> Command {
+    with_madsim_seeds(checked("quipu-sim", &["mutants", "--test-shell"]), seeds)
 }
 
 /// Searches drawn seeds for each bug. Only one seed in thousands detects a rare one.
 pub(crate) fn search(from: u64) -> Command {
-    let mut search = simulator(&["mutants", "--no-build", "--similar-first", "--limit=20000"]);
-    search.arg(format!("--from={from}"));
+    let mut search = checked("quipu-sim", &["mutants", "--no-build", "--similar-first"]);
+    search.arg("--limit=20000").arg(format!("--from={from}"));
     search
 }
 

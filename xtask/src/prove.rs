@@ -75,7 +75,7 @@ pub(crate) fn prove(args: &[&str]) -> Result<(), String> {
 
     let mut builds = vec!["server", "simulator", "workspace", "nodes"];
     if searches.iter().any(|search| ["fuzz", "mutants"].contains(&search.name)) {
-        builds.push("fuzzers");
+        builds.push("checked");
     }
     suite::test(&builds)?;
 

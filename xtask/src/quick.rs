@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::builds::{Profile, debug_server};
+use crate::builds::Profile;
 use crate::changes::{Changes, Packages, Selection};
 use crate::process::run as run_command;
 use crate::programs::{self, Program, Targets};
@@ -50,7 +50,7 @@ pub(crate) fn run() -> Result<(), String> {
     let checks = with_needs(&checks)?;
     let progress = Progress::of(checks.len() + tests.len());
     let lines = progress.shown(|| {
-        let mut lines = perform_all(&checks, Profile::Release, Output::Collected, &progress);
+        let mut lines = perform_all(&checks, Profile::Debug, Output::Collected, &progress);
         lines.extend(tests.iter().map(|program| test(program, &selected, &files, &progress)));
         lines
     });
@@ -73,7 +73,7 @@ fn test(program: &Program, selected: &[Selection], files: &[String], progress: &
     progress.begin(&program.name, &format!("tests in {}", program.directory.display()));
 
     let own = selected.iter().filter(|tests| tests.program == program.name);
-    let mut tests = program.command(&debug_server(), &["--include-ignored", "--quiet"]);
+    let mut tests = program.command(&Profile::Debug.server(), &["--include-ignored", "--quiet"]);
     tests.args(own.map(|tests| &tests.filter));
     tests.args(skipped(files).flat_map(|name| ["--skip", name]));
 

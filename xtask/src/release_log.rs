@@ -95,7 +95,7 @@ impl ReleaseLog {
         passed_seeds(self.current(step))
     }
 
-    /// Returns the table of the manual. A failure stays in it even if a later run has passed.
+    /// Returns the results as a Markdown table. A failure stays in it even if a later run has passed.
     pub(crate) fn table(&self, steps: &[&Step]) -> String {
         let mut table = String::from(
             "| step | what it checks | result | tests or seeds | processor time |\n|---|---|---|--:|--:|\n",

@@ -1,15 +1,20 @@
 //! What steps require of the machine. Each error says why a step cannot run here.
 
-use crate::process::{cargo, command, exists, output, root};
+use crate::dependencies;
+use crate::process::{command, exists, output, root};
 
 /// The targets for which the server is only type-checked.
 const OTHER_TARGETS: [&str; 2] = ["aarch64-apple-darwin", "aarch64-unknown-linux-gnu"];
 
-pub(crate) fn advisories() -> Result<(), String> {
-    let has_tool = exists("cargo-deny", &["--version"]);
-    require(has_tool, "cargo-deny: `cargo install --locked cargo-deny`")?;
+pub(crate) fn cargo_deny() -> Result<(), String> {
+    let has_tool = output(dependencies::cargo_deny(&["--version"])).is_ok();
+    require(has_tool, "cargo-deny, on the PATH or conda-forge's in target/cargo-deny")
+}
 
-    let is_fetched = output(cargo(&["deny", "fetch", "db"])).is_ok();
+pub(crate) fn advisories() -> Result<(), String> {
+    cargo_deny()?;
+
+    let is_fetched = output(dependencies::cargo_deny(&["fetch", "db"])).is_ok();
     require(is_fetched, "the database of advisories, which cannot be reached")
 }
 

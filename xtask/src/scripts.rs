@@ -16,18 +16,17 @@ pub(crate) enum Language {
     Shell,
 }
 
-/// Compiles a file in memory. `python3 -m py_compile` would write a file beside it.
-const COMPILE: &str = "import sys; compile(open(sys.argv[1]).read(), sys.argv[1], 'exec')";
+/// Compiles files in memory. `python3 -m py_compile` would write a file beside each.
+const COMPILE: &str = "import sys; [compile(open(f).read(), f, 'exec') for f in sys.argv[1:]]";
 
-/// The interpreters, with the arguments that make each only check the file that follows.
+/// The interpreters, with the arguments that make each only check what follows.
 const INTERPRETERS: [(Language, &str, &[&str]); 3] = [
     (Language::Shell, "bash", &["-n"]),
     (Language::Python, "python3", &["-c", COMPILE]),
     (Language::JavaScript, "node", &["--check"]),
 ];
 
-/// Checks every script that git knows. The interpreters print what is wrong, and the error names
-/// the files.
+/// Checks every script that git knows. The interpreters print what is wrong, and where.
 pub(crate) fn check() -> Result<String, String> {
     let mut checked = 0;
     let mut wrong = Vec::new();
@@ -39,17 +38,22 @@ pub(crate) fn check() -> Result<String, String> {
             continue;
         }
 
-        for script in files_in(language)? {
-            checked += 1;
-            let check = command(interpreter, &[arguments, &[&script]].concat());
-            wrong.extend(output(check).is_err().then_some(script));
+        let scripts = files_in(language)?;
+        checked += scripts.len();
+
+        // Python starts slowly, and is the only one that takes several files.
+        let at_once = if language == Language::Python { scripts.len().max(1) } else { 1 };
+        for scripts in scripts.chunks(at_once) {
+            let mut check = command(interpreter, arguments);
+            check.args(scripts);
+            wrong.extend(output(check).is_err().then_some(interpreter));
         }
     }
 
     match (&wrong[..], &missing[..]) {
         ([], []) => Ok(format!("{checked} scripts checked")),
         ([], _) => Ok(format!("{checked} scripts checked; not installed: {}", missing.join(", "))),
-        _ => Err(format!("syntax errors in {}", wrong.join(", "))),
+        _ => Err(format!("syntax errors, found by {}", wrong.join(", "))),
     }
 }
 

@@ -71,7 +71,11 @@ pub(crate) fn simulator(arguments: &[&str]) -> Command {
 
 /// Runs every test of the shell on madsim with each of these seeds.
 pub(crate) fn madsim(seeds: &Range<u64>) -> Command {
-    let mut command = simtest();
+    with_madsim_seeds(simtest(), seeds)
+}
+
+/// Lets a command that runs tests on madsim run each with each of these seeds.
+pub(crate) fn with_madsim_seeds(mut command: Command, seeds: &Range<u64>) -> Command {
     command.env("MADSIM_TEST_SEED", seeds.start.to_string());
     command.env("MADSIM_TEST_NUM", (seeds.end - seeds.start).to_string());
     command
@@ -83,23 +87,8 @@ fn simtest() -> Command {
     on_madsim(cargo(&["simtest", "--locked", "-p", "quipu"]))
 }
 
-/// Runs clippy for the code that `cfg(madsim)` hides from other builds.
-pub(crate) fn madsim_clippy() -> Command {
-    // With the workspace's features, core is the one that the step `clippy` has checked.
-    let mut command = on_madsim(cargo(&[
-        "clippy",
-        "--config=.cargo/madsim.toml",
-        "--target-dir=target/madsim",
-        "--workspace",
-        "--locked",
-        "--example=until_broken",
-    ]));
-    command.args(["--", "-D", "warnings"]);
-    command
-}
-
 /// Selects the tests of the shell on madsim.
-fn on_madsim(mut command: Command) -> Command {
+pub(crate) fn on_madsim(mut command: Command) -> Command {
     command.args(["--test", "sim"]);
     // Another wrapper would replace the one that switches the simulator on.
     command.env_remove("RUSTC_WRAPPER");

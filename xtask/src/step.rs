@@ -31,7 +31,7 @@ pub(crate) struct Step {
 /// What a step does.
 pub(crate) enum Work {
     /// Runs a command line. The words `SERVER`, `SIMULATOR` and `LAST_RELEASE` stand for the built
-    /// programs.
+    /// programs, and `CHECKED` for the simulator of the step `checked`.
     Run(&'static str),
     /// Runs a command.
     Command(fn() -> Command),
@@ -96,7 +96,12 @@ pub(crate) const fn computes(name: &'static str, says: &'static str, work: Work)
     }
 }
 
-/// Returns a step that runs the simulator.
+/// Returns a step that runs a program of the copy with overflow checks and planted bugs.
+pub(crate) const fn checks(name: &'static str, says: &'static str, work: Work) -> Step {
+    computes(name, says, work).needs(&["checked"])
+}
+
+/// Returns a step that runs the optimized simulator.
 pub(crate) const fn simulates(name: &'static str, says: &'static str, work: Work) -> Step {
     computes(name, says, work).needs(&["simulator"])
 }

@@ -29,9 +29,8 @@ const HELPERS: [&str; 12] = [
     "tests/test-cluster/run.py",
     "tests/tiering/s3_server.py",
 ];
-/// All files, except the two that hold the results.
-const EVERYTHING: [&str; 3] =
-    [".", ":!docs/internals/simulation.md", ":!xtask/release-results.jsonl"];
+/// All files, except the one that holds the results.
+const EVERYTHING: [&str; 2] = [".", ":!xtask/release-results.jsonl"];
 
 /// The steps that test or ship pages of the manual.
 const READ_THE_MANUAL: [&str; 8] = [

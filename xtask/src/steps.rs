@@ -10,33 +10,28 @@ use crate::seeds::Taker::{Madsim, Sweep};
 use crate::simulators::first_drawn;
 use crate::step::Resource::{DebugLock, Interfaces, Maven, Processors, Pytest, ReleaseLock};
 use crate::step::Work::{self, Build, Check, Counted, NewSeeds, Programs, Run, WithoutIgnored};
-use crate::step::{Step, computes, lints, simulates, waits};
+use crate::step::{Step, checks, computes, lints, simulates, waits};
 use crate::tools::{CHAOS, KILL9, chaos_rounds};
 use crate::{
-    builds, dependencies, documents, fuzz, instructions, linters, planted_bugs, programs,
+    builds, clippy, dependencies, documents, fuzz, instructions, linters, planted_bugs, programs,
     requirements, scripts, simulators, upgrade,
 };
 
 /// The steps of `cargo xtask test` and of CI. Their seeds are fixed.
 pub(crate) const EVERY_RUN: &[Step] = &[
-    // Builds.
-    computes("server", "an optimized build of the server", Build(builds::server))
-        .holds(&[ReleaseLock]),
+    // Builds. All of them share the debug build's external packages.
     computes("workspace", "a build of every test", Check(programs::build_all)).holds(&[DebugLock]),
-    computes("simulator", "an optimized build of the simulator", Work::Command(builds::simulator))
-        .holds(&[ReleaseLock]),
-    computes("package-files", "a build of the packages", Build(builds::packages))
-        .holds(&[ReleaseLock])
-        .requires(requirements::containers),
+    computes("server", "a build of the server", Build(builds::server))
+        .holds(&[DebugLock, ReleaseLock]),
+    computes("planter", "a debug build of the simulator", Work::Command(planted_bugs::planter))
+        .holds(&[DebugLock]),
     computes(
-        "fuzzers",
-        "a build with fuzz targets, planted bugs and overflow checks",
+        "checked",
+        "an optimized copy with overflow checks, planted bugs and fuzz targets",
         Work::Command(planted_bugs::build),
     )
-    .needs(&["simulator"])
-    .holds(&[ReleaseLock]),
-    computes("nodes", "a build of the shell on madsim", Work::Command(simulators::madsim_build))
-        .holds(&[ReleaseLock]),
+    .needs(&["planter"])
+    .holds(&[DebugLock]),
     // Real processes.
     waits("tests", "plain `cargo test`", WithoutIgnored(programs::cargo_test))
         .needs(&["workspace"])
@@ -72,19 +67,11 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     .holds(&[Maven, Pytest])
     .counts(80),
     waits(
-        "packages",
-        "each package is installed, and a compose file runs",
-        Run("python3 tests/packages/run image compose tarball deb"),
-    )
-    .needs(&["package-files"])
-    .holds(&[Interfaces])
-    .counts(7),
-    waits(
         "console",
         "the web console in Chromium",
-        Run("python3 tests/console/run.py --binary SERVER --simulator SIMULATOR"),
+        Run("python3 tests/console/run.py --binary SERVER --simulator CHECKED"),
     )
-    .needs(&["server", "simulator"])
+    .needs(&["server", "checked"])
     .holds(&[Interfaces, Processors])
     .requires(requirements::chromium)
     .counts(50),
@@ -132,23 +119,30 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     computes("fmt", "rustfmt would change nothing", Run("cargo fmt --all --check")),
     computes(
         "dependencies",
-        "licences, sources, banned crates, features",
+        "banned crates, second versions, features",
         Check(dependencies::check),
     ),
     computes(
+        "licences",
+        "each dependency has an accepted licence and source",
+        Work::Command(|| dependencies::cargo_deny(&["check", "licenses", "sources"])),
+    )
+    .requires(requirements::cargo_deny),
+    computes(
         "advisories",
         "no dependency has a known vulnerability",
-        Run("cargo deny --workspace --locked check --disable-fetch advisories"),
+        Work::Command(|| dependencies::cargo_deny(&["check", "--disable-fetch", "advisories"])),
     )
     .requires(requirements::advisories)
     .optional(),
     computes("documents", "links and commands in documents exist", Check(check_documents)),
     computes("scripts", "scripts have no syntax error", Check(scripts::check)),
-    computes("clippy", "no warning in any target", Work::Command(clippy)).holds(&[DebugLock]),
+    computes("clippy", "no warning in any target", Work::Command(clippy::all_targets))
+        .holds(&[DebugLock]),
     computes(
         "lints",
         "no warning in what only madsim builds",
-        Work::Command(simulators::madsim_clippy),
+        Work::Command(clippy::madsim_targets),
     )
     .holds(&[DebugLock]),
     computes("wire", "our wire tables against Kafka's definitions", Work::Command(wire))
@@ -160,73 +154,63 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     lints("vet", "no warning in new Go files", &linters::GO_VET),
     lints("eslint", "no warning in new JavaScript", &linters::ESLINT),
     lints("tsc", "types of new JavaScript files", &linters::TSC),
-    computes(
-        "platforms",
-        "the system calls compile for macOS and for Linux on aarch64",
-        Run("python3 tests/platforms/check.py"),
-    )
-    .requires(requirements::other_targets)
-    .counts(2),
-    // Simulations. The sweeps are last, because one alone uses all processors.
-    computes(
-        "attacks",
-        "each field of each request at every boundary",
-        Work::Command(|| planted_bugs::checked_simulator(&["attacks"])),
-    )
-    .needs(&["fuzzers"])
-    .counts(80_000),
-    computes("fuzz", "each fuzz target, from its corpus", Counted(fuzz::from_seeds))
-        .needs(&["fuzzers"])
-        .counts(13),
-    computes("planted", "each planted bug breaks a claim", Work::Command(planted_bugs::replay))
-        .needs(&["fuzzers"])
-        .counts(80),
-    simulates("pinned", "plans that once broke a simulated cluster", Run("SIMULATOR regressions"))
-        .counts(5),
-    simulates("perf", "simulated throughput and latency are as recorded", Run("SIMULATOR perf"))
-        .counts(10),
-    simulates(
-        "instructions",
-        "a request takes no more instructions than recorded",
-        Check(instructions::check),
-    )
-    .requires(requirements::valgrind),
-    simulates(
-        "determinism",
-        "a seed has one history, in two processes",
-        Run("SIMULATOR determinism --brokers mixed --seeds 0..20"),
-    )
-    .counts(20),
-    // Its seeds keep every processor busy.
-    computes(
-        "shell",
-        "whole nodes on madsim, 20 seeds",
-        Work::Command(|| simulators::madsim(&(1..21))),
-    )
-    .needs(&["nodes"])
-    .holds(&[Processors, ReleaseLock])
-    .counts(1),
-    computes("overflows", "50 more seeds, with overflow checks", Work::Command(overflows))
-        .needs(&["fuzzers"])
-        .counts(25),
-    simulates(
-        "buckets",
-        "a simulated bucket, 40 seeds",
-        Run("SIMULATOR sweep --brokers tiered --seeds 0..40"),
-    )
-    .counts(20),
-    simulates(
+    // Simulations. Each has one thread, because threads would contend for libFuzzer's counters.
+    checks(
         "seeds",
         "1,500 seeds keep the claims and the floors",
-        Work::Command(simulators::floors),
+        Run("CHECKED sweep --brokers mixed --seeds 0..1500 --floors --jobs 1"),
     )
     .counts(500),
+    checks("pinned", "plans that once broke a simulated cluster", Run("CHECKED regressions"))
+        .counts(5),
+    checks("planted", "each planted bug breaks a claim", Run("CHECKED mutants --no-build"))
+        .counts(80),
+    checks("fuzz", "each fuzz target, from its corpus", Counted(fuzz::from_seeds)).counts(13),
+    checks("attacks", "each field of each request at every boundary", Run("CHECKED attacks"))
+        .counts(80_000),
+    checks(
+        "shell",
+        "whole nodes on madsim, 20 seeds",
+        Work::Command(|| planted_bugs::shell_tests(&(1..21))),
+    )
+    .holds(&[DebugLock])
+    .counts(1),
+    checks("perf", "simulated throughput and latency are as recorded", Run("CHECKED perf"))
+        .counts(10),
+    checks(
+        "determinism",
+        "a seed has one history, in two processes",
+        Run("CHECKED determinism --brokers mixed --seeds 0..20"),
+    )
+    .counts(20),
+    checks(
+        "buckets",
+        "a simulated bucket, 40 seeds",
+        Run("CHECKED sweep --brokers tiered --seeds 0..40 --jobs 1"),
+    )
+    .counts(20),
 ];
 
-/// The steps that `cargo xtask release` adds: slow tests, and searches with new seeds.
+/// The steps that `cargo xtask release` adds: optimized builds, the packages, slow tests, and
+/// searches with new seeds.
 pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
+    computes("simulator", "an optimized build of the simulator", Work::Command(builds::simulator))
+        .holds(&[ReleaseLock]),
+    computes("package-files", "a build of the packages", Build(builds::packages))
+        .holds(&[ReleaseLock])
+        .requires(requirements::containers),
+    computes("nodes", "a build of the shell on madsim", Work::Command(simulators::madsim_build))
+        .holds(&[ReleaseLock]),
     computes("last-release", "a debug build of the last release", Check(upgrade::build_last))
         .holds(&[DebugLock]),
+    waits(
+        "packages",
+        "each package is installed, and a compose file runs",
+        Run("python3 tests/packages/run image compose tarball deb"),
+    )
+    .needs(&["package-files"])
+    .holds(&[Interfaces])
+    .counts(7),
     waits("upgrade", "a rolling upgrade from the last release", Programs(upgrade::from_last))
         .needs(&["server", "workspace", "last-release"])
         .holds(&[Processors])
@@ -318,6 +302,13 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     .holds(&[Maven])
     .counts(5),
     computes(
+        "platforms",
+        "the system calls compile for macOS and for Linux on aarch64",
+        Run("python3 tests/platforms/check.py"),
+    )
+    .requires(requirements::other_targets)
+    .counts(2),
+    computes(
         "targets",
         "the whole server compiles for macOS and for Linux on aarch64",
         Run("python3 tests/platforms/check.py --whole"),
@@ -326,21 +317,25 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     .counts(2),
     computes("docs", "documentation builds without a warning", Work::Command(docs))
         .holds(&[DebugLock]),
+    simulates(
+        "instructions",
+        "a request takes no more instructions than recorded",
+        Check(instructions::check),
+    )
+    .requires(requirements::valgrind),
     simulates("scale", "1,000 simulated brokers, and 200,000 partitions", Run("SIMULATOR scale"))
         .counts(3),
-    computes(
+    checks(
         "fuzz-search",
         "each fuzz target, with a new seed",
         Counted(|| fuzz::counted(first_drawn() as u32, 10)),
     )
-    .needs(&["fuzzers"])
     .counts(1),
-    computes(
+    checks(
         "mutants",
         "new seeds find planted bugs",
         Work::Command(|| planted_bugs::search(first_drawn())),
     )
-    .needs(&["fuzzers"])
     .counts(3),
     computes("madsim", "whole nodes on madsim, 1,500 new seeds", NewSeeds(Madsim, 1_500))
         .needs(&["nodes"])
@@ -392,12 +387,6 @@ pub(crate) fn named(name: &str) -> Result<&'static Step, String> {
     found.ok_or_else(|| format!("no step is called `{name}`; `cargo xtask steps` lists them"))
 }
 
-fn clippy() -> Command {
-    let mut command = cargo(&["clippy", "--workspace", "--all-targets", "--locked"]);
-    command.args(["--features=quipu-fuzz/libfuzzer", "--", "-D", "warnings"]);
-    command
-}
-
 fn core() -> Command {
     let packages = [
         "protocol",
@@ -431,11 +420,6 @@ fn docs() -> Command {
     command.args(["--lib", "--bins", "--examples"]);
     command.env("RUSTDOCFLAGS", "-D warnings");
     command
-}
-
-/// Runs one seed at a time, because threads would contend for libFuzzer's counters.
-fn overflows() -> Command {
-    planted_bugs::checked_simulator(&["sweep", "--brokers=mixed", "--seeds=1000..1050", "--jobs=1"])
 }
 
 fn wire() -> Command {

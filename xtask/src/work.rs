@@ -4,6 +4,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::builds::{Profile, built_simulator};
+use crate::planted_bugs::checked_program;
 use crate::process::{self, Tally, cargo, command};
 use crate::release_log::{ReleaseLog, pieces};
 use crate::report::{Line, Outcome};
@@ -83,7 +84,7 @@ fn search(step: &Step, taker: Taker, count: u64, profile: Profile) -> (Tally, Ou
 /// with much longer builds and searches.
 fn limit(profile: Profile) -> Duration {
     match profile {
-        Profile::Release => Duration::from_hours(1),
+        Profile::Debug | Profile::Release => Duration::from_hours(1),
         Profile::Packaging => Duration::from_hours(4),
     }
 }
@@ -92,6 +93,7 @@ fn command_of(line: &str, profile: Profile) -> Command {
     let mut words = line.split_whitespace().map(|word| match word {
         "SERVER" => profile.server(),
         "SIMULATOR" => built_simulator(),
+        "CHECKED" => checked_program("quipu-sim"),
         "LAST_RELEASE" => upgrade::last_release(),
         other => other.into(),
     });

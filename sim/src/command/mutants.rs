@@ -51,6 +51,9 @@ pub struct Mutants {
     /// Only check whether the sources compile with each bug.
     #[arg(long, conflicts_with_all = ["limit", "from", "search", "record"])]
     check: bool,
+    /// Only run the tests of the shell on madsim, in the copy as it was last built.
+    #[arg(long, conflicts_with_all = ["ids", "limit", "from", "search", "record", "build", "check"])]
+    test_shell: bool,
     /// The root of the sources [default: the one this is run in].
     #[arg(long, value_name = "DIR")]
     sources: Option<PathBuf>,
@@ -75,14 +78,23 @@ impl Mutants {
             return Ok(check_all(&chosen, &workshop, jobs));
         }
 
+        if self.test_shell {
+            return workshop.test_shell();
+        }
+
         if !self.no_build {
             // The copy has all bugs, so that another choice needs no other build.
             let all = planted_bugs::named(&root, &[])?;
             eprintln!("building a copy of the sources with {} planted bugs", all.len());
-            Workshop::with_switches(&root, &target, &all)?.build(&chosen, jobs)?;
+
+            let workshop = Workshop::with_switches(&root, &target, &all)?;
+            if self.build {
+                workshop.build_fuzz_targets(jobs)?;
+            }
+            workshop.build(&chosen, jobs)?;
         }
         if self.build {
-            return workshop.build_fuzz_targets(jobs).map(|()| true);
+            return Ok(true);
         }
         Ok(self.judge_all(&chosen, &workshop, jobs))
     }

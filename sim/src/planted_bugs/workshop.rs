@@ -1,12 +1,12 @@
 //! The workshop, where bugs are planted: a copy of the sources under `target`. It shares the
-//! compiled external packages with the checkout, and nothing else.
+//! compiled external packages with the checkout's tests, and nothing else.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::patch::PlantedBug;
-use super::switches::SwitchedFile;
+use super::switches::{SWITCH, SwitchedFile};
 
 /// The program that is built. It runs seeds until a claim breaks that should detect the bug.
 const PROGRAM: &str = "until_broken";
@@ -14,8 +14,11 @@ const PROGRAM: &str = "until_broken";
 /// The configuration with which cargo builds the shell on madsim, as `cargo simtest` does.
 const MADSIM: &str = ".cargo/madsim.toml";
 
-/// The program through which cargo starts rustc for the packages of the copy. It adds overflow
-/// checks and libFuzzer's counters.
+/// Selects the tests of the shell on madsim.
+const SHELL_TESTS: [&str; 2] = ["--test", "sim"];
+
+/// The program through which cargo starts rustc for the packages of the copy. It adds optimization
+/// and libFuzzer's counters.
 ///
 /// Cargo identifies a package by its path within the workspace, which is the same in the copy and
 /// in the checkout. Without a wrapper, the copy would overwrite the checkout's fingerprints, and
@@ -194,26 +197,33 @@ impl Workshop {
             self.compile(&["--bin", "quipu-sim"], false, jobs)?;
         }
         if bugs.iter().any(|bug| bug.in_shell) {
-            let unoptimized = "--config=profile.release.package.quipu-sim.opt-level=0";
-            self.compile(&[unoptimized], true, jobs)?;
+            self.compile(&SHELL_TESTS, true, jobs)?;
         }
         Ok(())
     }
 
-    /// Builds the fuzz targets. They need a C++ compiler.
+    /// Builds the simulator and, beside it, the fuzz targets. They need a C++ compiler.
     pub fn build_fuzz_targets(&self, jobs: usize) -> Result<(), String> {
         let sources = self.sources()?;
         let files = sources.iter().filter(|name| name.starts_with("fuzz/fuzz_targets"));
         let targets = files.filter_map(|name| name.file_stem()?.to_str());
 
-        let mut arguments = vec!["-p", "quipu-fuzz", "--features", "quipu-fuzz/libfuzzer"];
+        let mut arguments = vec!["--bin", "quipu-sim", "--features", "quipu-fuzz/libfuzzer"];
         arguments.extend(targets.flat_map(|target| ["--bin", target]));
         self.compile(&arguments, false, jobs)
     }
 
+    /// Runs the tests of the shell on madsim, with every bug switched off. Returns true if they pass.
+    pub fn test_shell(&self) -> Result<bool, String> {
+        let mut cargo = self.cargo("test", true);
+        let status = cargo.args(SHELL_TESTS).env_remove(SWITCH).status();
+
+        Ok(status.map_err(|e| format!("cargo: {e}"))?.success())
+    }
+
     /// Returns the path of the program that runs the plans of a bug, once it is built.
     pub(super) fn program(&self, bug: &PlantedBug) -> PathBuf {
-        self.programs(bug.in_shell).join("release/examples").join(PROGRAM)
+        self.programs(bug.in_shell).join("debug/examples").join(PROGRAM)
     }
 
     /// Returns the path of the file for a plan that is being tried.
@@ -222,16 +232,15 @@ impl Workshop {
     }
 
     fn compile(&self, arguments: &[&str], shell: bool, jobs: usize) -> Result<(), String> {
-        // The checkout has compiled the dependencies with the server's features.
-        let mut cargo =
-            self.cargo(&["build", "--release", "-p", "quipu-sim", "-p", "quipu"], shell);
-        cargo.args(arguments);
+        let mut cargo = self.cargo("build", shell);
+        cargo.args(["--example", PROGRAM]).args(arguments);
         finish(cargo, jobs)
     }
 
     /// Type-checks the copy in the same way as the sources themselves are checked.
     pub(super) fn type_check(&self, shell: bool, jobs: usize) -> Result<(), String> {
-        let mut cargo = self.cargo(&["check", "--workspace"], shell);
+        let mut cargo = self.cargo("check", shell);
+        cargo.args(["--example", PROGRAM]);
         // A check needs no counters, but still a wrapper.
         cargo.env("RUSTC_WORKSPACE_WRAPPER", "env");
         finish(cargo, jobs)
@@ -243,10 +252,11 @@ impl Workshop {
         self.target.join(if shell { "mutants/madsim" } else { "mutants" })
     }
 
-    fn cargo(&self, what: &[&str], shell: bool) -> Command {
+    /// Returns a command of cargo in the copy. With the whole workspace selected, the external
+    /// packages have the features with which `cargo test` compiles them.
+    fn cargo(&self, verb: &str, shell: bool) -> Command {
         let mut cargo = Command::new("cargo");
-        cargo.args(what).args(["--quiet", "--locked", "--message-format=short"]);
-        cargo.args(["--example", PROGRAM]);
+        cargo.args([verb, "--workspace", "--quiet", "--locked", "--message-format=short"]);
         if shell {
             cargo.arg("--config").arg(self.root.join(MADSIM)).env_remove("RUSTC_WRAPPER");
         }
@@ -254,7 +264,7 @@ impl Workshop {
         let shared = std::env::var_os("CARGO_BUILD_BUILD_DIR");
         let shared = shared.map_or_else(|| self.target.clone(), |dir| self.root.join(dir));
 
-        cargo.current_dir(&self.tree);
+        cargo.current_dir(&self.tree).env("CARGO_INCREMENTAL", "0");
         cargo.env("CARGO_BUILD_BUILD_DIR", shared).env("CARGO_TARGET_DIR", self.programs(shell));
         cargo.env("RUSTC_WORKSPACE_WRAPPER", self.root.join(WORKSPACE_WRAPPER));
         cargo
