@@ -69,6 +69,11 @@ fn every_deletion_has_a_typed_reason() {
 }
 
 #[test]
+fn nothing_is_kept_under_a_second_name() {
+    check(names::second_names);
+}
+
+#[test]
 fn every_select_is_biased() {
     check(names::unbiased_selects);
 }

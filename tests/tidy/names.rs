@@ -180,6 +180,23 @@ pub(crate) fn leftovers(repository: &Repository) -> Vec<String> {
     violations
 }
 
+/// Returns deprecated items, and re-exports of other packages of Quipu. The crates are no public
+/// API, so their users change with them, and import from the package that defines a name.
+pub(crate) fn second_names(repository: &Repository) -> Vec<String> {
+    let is_second_name = |line: &str| {
+        ["#[deprecated", "pub use quipu_"].iter().any(|start| line.trim_start().starts_with(start))
+    };
+    let mut violations = Vec::new();
+
+    for file in repository.rust() {
+        for (_, line) in file.text.lines().zip(1..).filter(|(text, _)| is_second_name(text)) {
+            violations.push(format!("{}: delete this, and change its users", file.at(line)));
+        }
+    }
+
+    violations
+}
+
 /// Returns whether there is a reason in the attribute, or a comment on its lines or the one above.
 fn has_reason(file: &Source, exemption: &Exemption) -> bool {
     let lines = file.text.lines().take(exemption.last_line);
@@ -288,6 +305,14 @@ mod tests {
 
         assert_eq!(count(deletions_without_reason, "core/replicas/src/a.rs", text), 1);
         assert_eq!(count(deletions_without_reason, "core/replicas/src/deletions.rs", text), 0);
+    }
+
+    #[test]
+    fn second_names_are_found() {
+        let count = |text| count(second_names, "net/src/a.rs", text);
+
+        assert_eq!(count("pub use quipu_base::config;\n#[deprecated]\nfn f() {}"), 2);
+        assert_eq!(count("use quipu_base::config;\npub use crate::b::B;"), 0);
     }
 
     #[test]
