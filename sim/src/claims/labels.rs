@@ -43,7 +43,7 @@ pub const NAMES: &[(&str, &str)] = &[
     ("M8", "controller-needs-majority"),
     ("P1", "no-panic"),
     ("P3", "broker-starts-after-crash"),
-    ("P5", "recovery-is-idempotent"),
+    ("P5", "failed-disk-acknowledges-nothing"),
     ("P7", "fetch-max-wait"),
     ("P8", "one-response-per-request"),
     ("P9", "no-false-sequence-gaps"),

@@ -106,11 +106,4 @@ impl SimDisk {
             Loss::Process => &file.now,
         }))
     }
-
-    /// Returns whether something is true of those contents of a file that certainly survive a loss.
-    pub fn has_after(&self, loss: Loss, path: &str, is_there: impl Fn(&[u8]) -> bool) -> bool {
-        let world = self.lock();
-        let file = world.find_after(loss, path).and_then(|node| world.files.get(&node));
-        file.is_some_and(|file| is_there(file.after(loss)))
-    }
 }

@@ -14,9 +14,6 @@ pub const MIN_INSYNC: &str = "min.insync.replicas";
 /// The kind of a finding about a broker that is not fenced, but that clients cannot reach.
 pub const UNREACHABLE: &str = Code::BrokerUnreachable.name();
 
-/// The kind of a note about a check that the user lacks an ACL for.
-pub const NOT_AUTHORIZED: &str = Code::NotAuthorized.name();
-
 /// A problem, or a note worth knowing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {

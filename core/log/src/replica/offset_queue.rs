@@ -37,12 +37,6 @@ impl<W> Waiters<W> {
         self.queue.pop_front_if(|(offset, _)| *offset <= high).map(|(_, waiter)| waiter)
     }
 
-    /// Takes the requests that wait for an offset beyond `end`, because the log is truncated there.
-    pub fn take_beyond(&mut self, end: Offset) -> Vec<W> {
-        let from = self.queue.partition_point(|(offset, _)| *offset <= end);
-        self.queue.split_off(from).into_iter().map(|(_, waiter)| waiter).collect()
-    }
-
     /// Takes the requests for which `gives_up` returns true.
     pub fn take_if(&mut self, gives_up: impl Fn(&W) -> bool) -> Vec<W> {
         let (gone, stay): (VecDeque<_>, VecDeque<_>) =
@@ -90,10 +84,6 @@ mod tests {
             .into_iter()
             .for_each(|(at, who)| w.push(Offset(at), who));
         assert_eq!(w.take_if(|who| *who == 'b'), ['b']);
-        assert_eq!(w.take_beyond(Offset(6)), ['d']);
-        assert_eq!(
-            (w.pop(Offset(9)), w.pop(Offset(9)), w.pop(Offset(9))),
-            (Some('a'), Some('c'), None)
-        );
+        assert_eq!(w.drain().collect::<Vec<_>>(), ['a', 'c', 'd']);
     }
 }
