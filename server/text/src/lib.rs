@@ -4,21 +4,23 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use encoding_rs::{DecoderResult, Encoding, UTF_8, WINDOWS_1252};
+use encoding_rs::mem::decode_latin1;
+use encoding_rs::{DecoderResult, Encoding, UTF_8};
 
 /// Returns the text of a file, as [`decode`] does.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     decode(&std::fs::read(path)?)
 }
 
-/// Decodes UTF-8, or the encoding of a byte-order mark. The error names the first invalid line.
-pub fn decode(bytes: &[u8]) -> io::Result<String> {
-    decode_as(UTF_8, bytes)
-}
-
-/// Decodes Java properties by Java's rule (JEP 226): a file that is not UTF-8 is Latin-1.
+/// Decodes Java properties. Without a byte-order mark, bytes that are not UTF-8 are Latin-1, as
+/// Java writes them. So an old comment in Latin-1 does not change a password in UTF-8.
 pub fn decode_properties(bytes: &[u8]) -> io::Result<String> {
-    decode_as(if str::from_utf8(bytes).is_ok() { UTF_8 } else { WINDOWS_1252 }, bytes)
+    if Encoding::for_bom(bytes).is_some() {
+        return decode(bytes);
+    }
+
+    let chunks = bytes.utf8_chunks();
+    Ok(chunks.flat_map(|chunk| [chunk.valid().into(), decode_latin1(chunk.invalid())]).collect())
 }
 
 /// Returns a text with `\n` for each of the three kinds of line end.
@@ -26,8 +28,9 @@ pub fn with_line_feeds(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
-fn decode_as(unmarked: &'static Encoding, bytes: &[u8]) -> io::Result<String> {
-    let mut decoder = unmarked.new_decoder();
+/// Decodes UTF-8, or the encoding of a byte-order mark. The error names the first invalid line.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    let mut decoder = UTF_8.new_decoder();
     let capacity = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
     let mut text = String::with_capacity(capacity.ok_or(ErrorKind::OutOfMemory)?);
 
@@ -65,6 +68,7 @@ mod tests {
     #[test]
     fn only_properties_may_be_latin_1() {
         assert_eq!(decode_properties(b"a=\xe9").unwrap(), "a=é");
+        assert_eq!(decode_properties(b"# \xfc\na=\xc3\xa9").unwrap(), "# ü\na=é");
         assert!(decode(b"a=\xe9").is_err());
     }
 
