@@ -22,8 +22,8 @@ pub fn run(data: &[u8]) {
     let (mut header, request) = match decode_request(&frame) {
         Ok(decoded) => decoded,
         Err(unreadable) => {
-            // The error message and the correlation id must exist for every frame.
-            let _ = (unreadable.to_string(), unreadable.correlation_id());
+            // The error message must exist for every frame.
+            let _ = unreadable.to_string();
             return;
         }
     };

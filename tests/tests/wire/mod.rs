@@ -259,7 +259,6 @@ fn damaged_messages_do_not_panic_the_decoder() {
                             .expect("there are four");
                     }
                     if let Err(refused) = decode_request(&broken.into()) {
-                        assert_eq!(refused.correlation_id(), Some(CORRELATION));
                         assert!(!refused.to_string().is_empty());
                     }
                 }

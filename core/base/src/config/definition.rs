@@ -7,39 +7,29 @@ pub const FOREVER: &str = "9223372036854775807";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// `true` or `false`, in any case.
-    Boolean,
+    Boolean = 1,
     /// Text.
-    String,
+    String = 2,
     /// 32 bits.
-    Int,
+    Int = 3,
     /// 16 bits.
-    Short,
+    Short = 4,
     /// 64 bits.
-    Long,
+    Long = 5,
     /// A floating point number.
-    Double,
+    Double = 6,
     /// A list, separated by commas.
-    List,
+    List = 7,
     /// The name of a Java class.
-    Class,
+    Class = 8,
     /// Text that is never shown, such as a password.
-    Password,
+    Password = 9,
 }
 
 impl Kind {
     /// Returns the type's number in DescribeConfigs (`ConfigEntry.ConfigType`, KIP-569).
     pub fn code(self) -> i8 {
-        match self {
-            Kind::Boolean => 1,
-            Kind::String => 2,
-            Kind::Int => 3,
-            Kind::Short => 4,
-            Kind::Long => 5,
-            Kind::Double => 6,
-            Kind::List => 7,
-            Kind::Class => 8,
-            Kind::Password => 9,
-        }
+        self as i8
     }
 }
 

@@ -15,39 +15,30 @@ use super::nearest::UnknownName;
 use super::value_validation::{boolean, validate};
 
 /// The source of a value (Kafka: `DescribeConfigsResponse.ConfigSource`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// The topic's own config.
-    Topic,
+    Topic = 1,
     /// The group's own config.
-    Group,
+    Group = 8,
     /// The config of a subscription to client metrics.
-    ClientMetrics,
+    ClientMetrics = 7,
     /// The level of one of this broker's loggers.
-    Logger,
+    Logger = 6,
     /// A dynamic config of this broker.
-    DynamicBroker,
+    DynamicBroker = 2,
     /// A dynamic config of all brokers.
-    DynamicDefaultBroker,
+    DynamicDefaultBroker = 3,
     /// The config file, the environment or a flag.
-    StaticBroker,
+    StaticBroker = 4,
     /// The default.
-    Default,
+    Default = 5,
 }
 
 impl Source {
     /// Returns the number in the protocol.
     pub fn code(self) -> i8 {
-        match self {
-            Source::Topic => 1,
-            Source::DynamicBroker => 2,
-            Source::DynamicDefaultBroker => 3,
-            Source::StaticBroker => 4,
-            Source::Default => 5,
-            Source::Logger => 6,
-            Source::ClientMetrics => 7,
-            Source::Group => 8,
-        }
+        self as i8
     }
 }
 

@@ -9,14 +9,7 @@ use super::throttled_replicas::ThrottledReplicas;
 
 /// Parses a boolean as Kafka does: `true` or `false` in any case.
 pub fn boolean(value: &str) -> Option<bool> {
-    let value = value.trim();
-    if value.eq_ignore_ascii_case("true") {
-        Some(true)
-    } else if value.eq_ignore_ascii_case("false") {
-        Some(false)
-    } else {
-        None
-    }
+    value.trim().to_ascii_lowercase().parse().ok()
 }
 
 /// Checks a value. The error names the config, the value and the valid values.

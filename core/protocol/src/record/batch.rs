@@ -36,15 +36,15 @@ const DELETE_HORIZON: i16 = 1 << 6;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Codec {
     /// Not compressed.
-    None,
+    None = 0,
     /// gzip (RFC 1952).
-    Gzip,
+    Gzip = 1,
     /// snappy, in the xerial framing of Kafka's Java client or bare.
-    Snappy,
+    Snappy = 2,
     /// lz4 frames.
-    Lz4,
+    Lz4 = 3,
     /// Zstandard frames.
-    Zstd,
+    Zstd = 4,
 }
 
 /// The header of a batch, field by field in wire order.
@@ -91,13 +91,7 @@ impl Codec {
 
     /// Returns the codec's number in the attributes (Kafka: `CompressionType.id`).
     pub fn id(self) -> i16 {
-        match self {
-            Codec::None => 0,
-            Codec::Gzip => 1,
-            Codec::Snappy => 2,
-            Codec::Lz4 => 3,
-            Codec::Zstd => 4,
-        }
+        self as i16
     }
 }
 
@@ -115,6 +109,21 @@ impl std::fmt::Display for Codec {
 }
 
 impl BatchHeader {
+    /// The header of a batch without offsets, records and producer.
+    pub(super) const EMPTY: BatchHeader = BatchHeader {
+        base_offset: Offset(0),
+        leader_epoch: LeaderEpoch(-1),
+        crc: 0,
+        attributes: 0,
+        last_offset_delta: -1,
+        base_timestamp: Timestamp(-1),
+        max_timestamp: Timestamp(-1),
+        producer_id: ProducerId(-1),
+        producer_epoch: -1,
+        base_sequence: -1,
+        count: 0,
+    };
+
     /// Returns the codec in the attributes, or `None` if its number is unknown.
     pub fn codec(&self) -> Option<Codec> {
         Codec::from_id(self.attributes & CODEC_MASK)
@@ -226,15 +235,19 @@ impl BatchHeader {
 }
 
 /// Why bytes cannot be read as a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// There are fewer bytes than a header has or than the length field says.
+    #[error("the batch is cut short")]
     Truncated,
     /// The length field is smaller than the rest of a header.
+    #[error("the batch claims a length of {0} bytes")]
     Length(i32),
     /// The record format is not v2.
+    #[error("record format v{0} is not supported, only v2 is")]
     Magic(i8),
     /// The checksum does not match the bytes.
+    #[error("the batch's CRC is {claimed:08x}, its bytes give {computed:08x}")]
     Crc {
         /// The CRC in the header.
         claimed: u32,
@@ -242,21 +255,6 @@ pub enum BatchError {
         computed: u32,
     },
 }
-
-impl std::fmt::Display for BatchError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            BatchError::Truncated => f.write_str("the batch is cut short"),
-            BatchError::Length(n) => write!(f, "the batch claims a length of {n} bytes"),
-            BatchError::Magic(m) => write!(f, "record format v{m} is not supported, only v2 is"),
-            BatchError::Crc { claimed, computed } => {
-                write!(f, "the batch's CRC is {claimed:08x}, its bytes give {computed:08x}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for BatchError {}
 
 /// A record batch. Cloning shares the bytes.
 #[derive(Clone, PartialEq, Eq)]
@@ -338,15 +336,8 @@ impl Batch {
         Batch::without_records(BatchHeader {
             base_offset: from,
             leader_epoch,
-            crc: 0,
-            attributes: 0,
             last_offset_delta: delta.expect("a gap is smaller than a segment"),
-            base_timestamp: Timestamp(-1),
-            max_timestamp: Timestamp(-1),
-            producer_id: ProducerId(-1),
-            producer_epoch: -1,
-            base_sequence: -1,
-            count: 0,
+            ..BatchHeader::EMPTY
         })
     }
 
@@ -437,7 +428,7 @@ fn read_header(b: &[u8]) -> Result<(BatchHeader, usize), BatchError> {
         return Err(BatchError::Truncated);
     }
 
-    let length = i32_at(b, 8);
+    let length = i32::from_be_bytes(field(b, 8));
     if length < (HEADER_BYTES - LENGTH_OVERHEAD) as i32 {
         return Err(BatchError::Length(length));
     }
@@ -448,39 +439,23 @@ fn read_header(b: &[u8]) -> Result<(BatchHeader, usize), BatchError> {
     }
 
     let header = BatchHeader {
-        base_offset: Offset(i64_at(b, 0)),
-        leader_epoch: LeaderEpoch(i32_at(b, 12)),
-        crc: i32_at(b, 17) as u32,
-        attributes: i16_at(b, 21),
-        last_offset_delta: i32_at(b, 23),
-        base_timestamp: Timestamp(i64_at(b, 27)),
-        max_timestamp: Timestamp(i64_at(b, 35)),
-        producer_id: ProducerId(i64_at(b, 43)),
-        producer_epoch: i16_at(b, 51),
-        base_sequence: i32_at(b, 53),
-        count: i32_at(b, 57),
+        base_offset: Offset(i64::from_be_bytes(field(b, 0))),
+        leader_epoch: LeaderEpoch(i32::from_be_bytes(field(b, 12))),
+        crc: u32::from_be_bytes(field(b, CRC_AT)),
+        attributes: i16::from_be_bytes(field(b, 21)),
+        last_offset_delta: i32::from_be_bytes(field(b, 23)),
+        base_timestamp: Timestamp(i64::from_be_bytes(field(b, 27))),
+        max_timestamp: Timestamp(i64::from_be_bytes(field(b, 35))),
+        producer_id: ProducerId(i64::from_be_bytes(field(b, 43))),
+        producer_epoch: i16::from_be_bytes(field(b, 51)),
+        base_sequence: i32::from_be_bytes(field(b, 53)),
+        count: i32::from_be_bytes(field(b, 57)),
     };
 
     Ok((header, length as usize + LENGTH_OVERHEAD))
 }
 
-fn i16_at(b: &[u8], at: usize) -> i16 {
-    i16::from_be_bytes([b[at], b[at + 1]])
-}
-
-fn i32_at(b: &[u8], at: usize) -> i32 {
-    i32::from_be_bytes([b[at], b[at + 1], b[at + 2], b[at + 3]])
-}
-
-fn i64_at(b: &[u8], at: usize) -> i64 {
-    i64::from_be_bytes([
-        b[at],
-        b[at + 1],
-        b[at + 2],
-        b[at + 3],
-        b[at + 4],
-        b[at + 5],
-        b[at + 6],
-        b[at + 7],
-    ])
+/// Returns the field of `N` bytes at this position of a header.
+fn field<const N: usize>(header: &[u8], at: usize) -> [u8; N] {
+    *header[at..].first_chunk().expect("the header is whole")
 }

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::ids::{LeaderEpoch, Offset, ProducerId};
+use crate::ids::ProducerId;
 use crate::record::batch::{Batch, BatchHeader, Codec};
 use crate::record::compress;
 use crate::record::varint;
@@ -28,21 +28,12 @@ impl Default for BatchBuilder {
 impl BatchBuilder {
     /// Returns an empty batch without compression and producer, with CreateTime.
     pub fn new() -> BatchBuilder {
-        let header = BatchHeader {
-            base_offset: Offset(0),
-            leader_epoch: LeaderEpoch(-1),
-            crc: 0,
-            attributes: 0,
-            last_offset_delta: -1,
-            base_timestamp: Timestamp(-1),
-            max_timestamp: Timestamp(-1),
-            producer_id: ProducerId(-1),
-            producer_epoch: -1,
-            base_sequence: -1,
-            count: 0,
-        };
-
-        BatchBuilder { header, codec: Codec::None, level: None, body: Vec::new() }
+        BatchBuilder {
+            header: BatchHeader::EMPTY,
+            codec: Codec::None,
+            level: None,
+            body: Vec::new(),
+        }
     }
 
     /// Builds a batch of records that all have the same timestamp and no headers, as the broker
@@ -125,11 +116,6 @@ impl BatchBuilder {
         varint::put(&mut self.body, offset_delta);
         self.header.last_offset_delta = self.header.count;
         self.header.count += 1;
-    }
-
-    /// Returns the number of records.
-    pub fn len(&self) -> usize {
-        self.header.count as usize
     }
 
     /// Returns true if there are no records yet.

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::record::batch::{Batch, BatchHeader, Codec};
 use crate::record::compress;
-use crate::record::iter::{RawRecord, RecordError, TIMESTAMP_OVERFLOW, take_record};
+use crate::record::iter::{RawRecord, RecordError, TIMESTAMP_OVERFLOW, open_body, take_record};
 use crate::record::varint;
 use crate::time::Timestamp;
 
@@ -45,12 +45,7 @@ impl Unpacked {
     /// # Errors
     /// The batch cannot be decompressed.
     pub fn open(batch: &Batch) -> Result<Unpacked, RecordError> {
-        let body = match batch.header().codec() {
-            None => return Err(RecordError::UnknownCodec),
-            Some(Codec::None) => batch.body(),
-            Some(codec) => Bytes::from(compress::decompress(codec, &batch.body(), usize::MAX)?),
-        };
-        Ok(Unpacked { header: *batch.header(), body })
+        Ok(Unpacked { header: *batch.header(), body: open_body(batch, usize::MAX)? })
     }
 
     /// Calls `see` for every record, in order.

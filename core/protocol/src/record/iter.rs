@@ -1,7 +1,6 @@
 //! Iterates over the records of a batch, as slices of its decompressed body (Kafka:
 //! `DefaultRecord`).
 
-use std::fmt;
 use std::iter::FusedIterator;
 
 use bytes::Bytes;
@@ -38,13 +37,16 @@ pub struct RecordHeader {
 }
 
 /// Why the records of a batch cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The codec in the attributes does not exist.
+    #[error("the batch is compressed with a codec that does not exist")]
     UnknownCodec,
     /// The body cannot be decompressed.
-    Compression(CompressionError),
+    #[error(transparent)]
+    Compression(#[from] CompressionError),
     /// A record does not follow the format.
+    #[error("record {record} of the batch is malformed: {what}")]
     Malformed {
         /// The index of the record in the batch.
         record: i32,
@@ -52,35 +54,11 @@ pub enum RecordError {
         what: &'static str,
     },
     /// Bytes remain after the last record.
+    #[error("{bytes} bytes follow the last record of the batch")]
     Trailing {
         /// The number of bytes.
         bytes: usize,
     },
-}
-
-impl fmt::Display for RecordError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            RecordError::UnknownCodec => {
-                f.write_str("the batch is compressed with a codec that does not exist")
-            }
-            RecordError::Compression(e) => e.fmt(f),
-            RecordError::Malformed { record, what } => {
-                write!(f, "record {record} of the batch is malformed: {what}")
-            }
-            RecordError::Trailing { bytes } => {
-                write!(f, "{bytes} bytes follow the last record of the batch")
-            }
-        }
-    }
-}
-
-impl std::error::Error for RecordError {}
-
-impl From<CompressionError> for RecordError {
-    fn from(e: CompressionError) -> RecordError {
-        RecordError::Compression(e)
-    }
 }
 
 /// An iterator over the records of one batch. It ends after the first error.
@@ -104,23 +82,14 @@ impl Records {
         Records::open(batch, limit)?.collect()
     }
 
-    fn record(&self, raw: &RawRecord<'_>) -> Result<Record, RecordError> {
-        let malformed = |what| RecordError::Malformed { record: self.index, what };
+    fn record(&self, raw: &RawRecord<'_>) -> Result<Record, &'static str> {
         let share = |bytes: &[u8]| self.body.slice_ref(bytes);
         let delta = i64::from(raw.offset_delta);
-        let offset = self
-            .header
-            .base_offset
-            .0
-            .checked_add(delta)
-            .ok_or(malformed("its offset overflows"))?;
+        let offset = self.header.base_offset.0.checked_add(delta).ok_or("its offset overflows")?;
 
         Ok(Record {
             offset: Offset(offset),
-            timestamp: self
-                .header
-                .timestamp_of(raw.timestamp_delta)
-                .ok_or(malformed(TIMESTAMP_OVERFLOW))?,
+            timestamp: self.header.timestamp_of(raw.timestamp_delta).ok_or(TIMESTAMP_OVERFLOW)?,
             key: raw.key.map(share),
             value: raw.value.map(share),
             headers: raw
@@ -135,13 +104,18 @@ impl Iterator for Records {
     type Item = Result<Record, RecordError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let mut walk =
-            Walk { rest: &self.body[self.at..], index: self.index, count: self.header.count };
-        let raw = walk.next()?;
-        let at = self.body.len() - walk.rest.len();
-        let item = raw.and_then(|raw| self.record(&raw));
+        let mut rest = &self.body[self.at..];
+        if self.index >= self.header.count {
+            let bytes = rest.len();
+            self.at = self.body.len();
+            return (bytes > 0).then_some(Err(RecordError::Trailing { bytes }));
+        }
 
-        self.at = if item.is_ok() { at } else { self.body.len() };
+        let item = take_record(&mut rest)
+            .and_then(|raw| self.record(&raw))
+            .map_err(|what| RecordError::Malformed { record: self.index, what });
+
+        self.at = self.body.len() - if item.is_ok() { rest.len() } else { 0 };
         self.index = if item.is_ok() { self.index + 1 } else { self.header.count };
         Some(item)
     }
@@ -150,7 +124,7 @@ impl Iterator for Records {
 impl FusedIterator for Records {}
 
 /// Returns the records of a batch, decompressed.
-fn open_body(batch: &Batch, limit: usize) -> Result<Bytes, RecordError> {
+pub(super) fn open_body(batch: &Batch, limit: usize) -> Result<Bytes, RecordError> {
     match batch.header().codec() {
         None => Err(RecordError::UnknownCodec),
         Some(Codec::None) => Ok(batch.body()),
@@ -182,47 +156,8 @@ impl<'a> RawRecord<'a> {
             if rest.is_empty() {
                 return None;
             }
-            Some(take_header(&mut rest).expect("the walk has been over this header"))
+            Some(take_header(&mut rest).expect("take_record has read this header"))
         })
-    }
-}
-
-/// Iterates over the records of a decompressed body without copying them. `count` comes from the
-/// header and may be wrong.
-#[derive(Debug)]
-struct Walk<'a> {
-    rest: &'a [u8],
-    index: i32,
-    count: i32,
-}
-
-impl Walk<'_> {
-    fn end(&mut self) -> Option<RecordError> {
-        let bytes = std::mem::take(&mut self.rest).len();
-        (bytes > 0).then_some(RecordError::Trailing { bytes })
-    }
-}
-
-impl<'a> Iterator for Walk<'a> {
-    type Item = Result<RawRecord<'a>, RecordError>;
-
-    #[inline]
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.index >= self.count {
-            return self.end().map(Err);
-        }
-
-        let record = self.index;
-        match take_record(&mut self.rest) {
-            Ok(raw) => {
-                self.index += 1;
-                Some(Ok(raw))
-            }
-            Err(what) => {
-                *self = Walk { rest: &[], index: 0, count: 0 };
-                Some(Err(RecordError::Malformed { record, what }))
-            }
-        }
     }
 }
 

@@ -7,9 +7,10 @@ use std::fmt;
 pub const MAX_REQUEST_ELEMENTS: usize = 250_000;
 
 /// Why bytes cannot be decoded as a message, or why a message cannot be encoded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// The bytes end inside a field.
+    #[error("needs {wanted} bytes but {left} are left")]
     Truncated {
         /// Bytes that the field needs.
         wanted: usize,
@@ -17,8 +18,10 @@ pub enum Fault {
         left: usize,
     },
     /// A length or count below -1, or a string longer than 32767 bytes.
+    #[error("has the impossible length {0}")]
     BadLength(i64),
     /// An array claims more elements than the rest of the frame can hold.
+    #[error("claims {count} elements but {left} bytes are left")]
     TooMany {
         /// Number of elements claimed.
         count: usize,
@@ -26,56 +29,31 @@ pub enum Fault {
         left: usize,
     },
     /// A request has more than [`MAX_REQUEST_ELEMENTS`].
+    #[error("takes the request beyond {MAX_REQUEST_ELEMENTS} entries; send it in parts")]
     TooManyEntries,
     /// A varint is longer than 32 bits.
+    #[error("has a variable-length integer of more than 32 bits")]
     Varint,
     /// A string is not valid UTF-8, and is too long once the invalid bytes are replaced with
     /// U+FFFD.
+    #[error("is not UTF-8 and too long to be mended")]
     NotUtf8,
     /// A field is null, which this version does not allow.
+    #[error("is null but must not be in this version")]
     Null,
     /// The marker of a nullable structure is neither -1 nor 1.
+    #[error("has the null marker {0}, neither -1 nor 1")]
     BadMarker(i8),
     /// Bytes remain after the message, or after the contents of a tagged field.
+    #[error("is followed by {0} bytes that belong to nothing")]
     Trailing(usize),
     /// Encoding only: a field is set that this version lacks and that must not be dropped (Kafka's
     /// `UnsupportedVersionException`).
+    #[error("is set but version {0} has no such field")]
     NotInVersion(i16),
     /// Encoding only: a value is too long for its length field.
+    #[error("is {0} bytes long, too long for its length field")]
     TooLong(usize),
-}
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Fault::Truncated { wanted, left } => {
-                write!(f, "needs {wanted} bytes but {left} are left")
-            }
-            Fault::BadLength(length) => write!(f, "has the impossible length {length}"),
-            Fault::TooMany { count, left } => {
-                write!(f, "claims {count} elements but {left} bytes are left")
-            }
-            Fault::TooManyEntries => {
-                write!(
-                    f,
-                    "takes the request beyond {MAX_REQUEST_ELEMENTS} entries; send it in parts"
-                )
-            }
-            Fault::Varint => f.write_str("has a variable-length integer of more than 32 bits"),
-            Fault::NotUtf8 => f.write_str("is not UTF-8 and too long to be mended"),
-            Fault::Null => f.write_str("is null but must not be in this version"),
-            Fault::BadMarker(marker) => write!(f, "has the null marker {marker}, neither -1 nor 1"),
-            Fault::Trailing(bytes) => {
-                write!(f, "is followed by {bytes} bytes that belong to nothing")
-            }
-            Fault::NotInVersion(version) => {
-                write!(f, "is set but version {version} has no such field")
-            }
-            Fault::TooLong(bytes) => {
-                write!(f, "is {bytes} bytes long, too long for its length field")
-            }
-        }
-    }
 }
 
 /// A [`Fault`] with the structure and the field in which it occurred.

@@ -1,7 +1,5 @@
 //! Encodes and decodes whole frames: the header and the body of requests and responses.
 
-use std::fmt;
-
 use bytes::Bytes;
 
 use crate::wire::api::{ApiKey, Request, Response};
@@ -27,34 +25,38 @@ pub struct RequestHeader {
 }
 
 /// Why a frame cannot be served as a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
     /// The frame is shorter than key, version and correlation id. The connection must be closed.
+    #[error("a frame of {length} bytes is too short for a request")]
     TooShort {
         /// Length of the frame.
         length: usize,
     },
     /// The key is unknown. The connection must be closed, as in Kafka.
+    #[error("unknown request: API key {key}, version {version}")]
     UnknownKey {
         /// The key in the frame.
         key: i16,
         /// The version in the frame.
         version: i16,
-        /// The request's correlation id.
-        correlation_id: i32,
     },
     /// The version is not accepted. The connection must be closed, as in Kafka.
+    #[error(
+        "{key} version {version}: versions {} to {} are accepted",
+        .key.accepted().start(),
+        .key.accepted().end()
+    )]
     UnsupportedVersion {
         /// The kind of request.
         key: ApiKey,
         /// The version in the frame.
         version: i16,
-        /// The request's correlation id.
-        correlation_id: i32,
     },
     /// An ApiVersions request of an unsupported version. The connection stays open, and the client
     /// gets the response [`unsupported`](crate::wire::api_versions::unsupported) in version 0
     /// (KIP-511).
+    #[error("ApiVersions version {version} is newer than this broker")]
     ApiVersions {
         /// The requested version.
         version: i16,
@@ -62,60 +64,16 @@ pub enum Unreadable {
         correlation_id: i32,
     },
     /// The header or the body does not match the version. The connection must be closed.
+    #[error("malformed {key} request of version {version}: {error}")]
     Malformed {
         /// The kind of request.
         key: ApiKey,
         /// The version in the frame.
         version: i16,
-        /// The request's correlation id.
-        correlation_id: i32,
         /// The error and its place.
         error: WireError,
     },
 }
-
-impl Unreadable {
-    /// Returns the correlation id, or `None` if the frame is too short to contain one.
-    pub fn correlation_id(&self) -> Option<i32> {
-        match *self {
-            Unreadable::TooShort { .. } => None,
-            Unreadable::UnknownKey { correlation_id, .. }
-            | Unreadable::UnsupportedVersion { correlation_id, .. }
-            | Unreadable::ApiVersions { correlation_id, .. }
-            | Unreadable::Malformed { correlation_id, .. } => Some(correlation_id),
-        }
-    }
-}
-
-impl fmt::Display for Unreadable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Unreadable::TooShort { length } => {
-                write!(f, "a frame of {length} bytes is too short for a request")
-            }
-            Unreadable::UnknownKey { key, version, .. } => {
-                write!(f, "unknown request: API key {key}, version {version}")
-            }
-            Unreadable::UnsupportedVersion { key, version, .. } => {
-                let range = key.accepted();
-                write!(
-                    f,
-                    "{key} version {version}: versions {} to {} are accepted",
-                    range.start(),
-                    range.end()
-                )
-            }
-            Unreadable::ApiVersions { version, .. } => {
-                write!(f, "ApiVersions version {version} is newer than this broker")
-            }
-            Unreadable::Malformed { key, version, error, .. } => {
-                write!(f, "malformed {key} request of version {version}: {error}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for Unreadable {}
 
 /// Decodes a request from a frame without its length prefix. Byte fields share the frame's memory.
 /// Requests of older versions are converted to the newest form, for instance one group to a list of
@@ -123,18 +81,18 @@ impl std::error::Error for Unreadable {}
 pub fn decode_request(frame: &Bytes) -> Result<(RequestHeader, Request), Unreadable> {
     let (key, version, correlation_id) = first_eight(frame)?;
     let Some(key) = ApiKey::from_number(key) else {
-        return Err(Unreadable::UnknownKey { key, version, correlation_id });
+        return Err(Unreadable::UnknownKey { key, version });
     };
 
     if !key.accepted().contains(&version) {
         return Err(match key {
             ApiKey::ApiVersions => Unreadable::ApiVersions { version, correlation_id },
-            _ => Unreadable::UnsupportedVersion { key, version, correlation_id },
+            _ => Unreadable::UnsupportedVersion { key, version },
         });
     }
 
     let (client_id, mut request) = read_request(frame, key, version)
-        .map_err(|error| Unreadable::Malformed { key, version, correlation_id, error })?;
+        .map_err(|error| Unreadable::Malformed { key, version, error })?;
     older::raise_request(&mut request, version);
     Ok((RequestHeader { api_key: key, version, correlation_id, client_id }, request))
 }

@@ -83,13 +83,12 @@ fn a_frame_too_short_for_a_correlation_id_says_so() {
 }
 
 #[test]
-fn an_unknown_key_and_an_unsupported_version_keep_the_correlation_id() {
+fn an_unknown_key_and_an_unsupported_version_are_refused() {
     let unknown = decode_request(&header(4, 0).into()).unwrap_err();
-    assert_eq!(unknown, Unreadable::UnknownKey { key: 4, version: 0, correlation_id: 7 });
+    assert_eq!(unknown, Unreadable::UnknownKey { key: 4, version: 0 });
     for (key, version) in [(0, 2), (0, 14), (1, 19), (3, -1), (3, 14), (9, 0)] {
         let refused = decode_request(&header(key, version).into()).unwrap_err();
         assert!(matches!(refused, Unreadable::UnsupportedVersion { .. }), "{refused:?}");
-        assert_eq!(refused.correlation_id(), Some(7));
     }
 }
 

@@ -1,18 +1,9 @@
 //! Reads the fields of a message in the format of Protocol Buffers, without allocating memory.
 
-use std::fmt;
-
 /// The error for bytes that are not such a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the bytes are not a message of Protocol Buffers")]
 pub struct Malformed;
-
-impl fmt::Display for Malformed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the bytes are not a message of Protocol Buffers")
-    }
-}
-
-impl std::error::Error for Malformed {}
 
 /// The value of a field, by its wire type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -40,9 +40,6 @@ pub struct VersionFlags {
     /// (KIP-516). In older versions topics are named by name, and an unknown name gets
     /// UNKNOWN_TOPIC_OR_PARTITION.
     pub fetch_topic_ids: bool,
-    /// Fetch 10: the client supports zstd (KIP-110). Like Kafka, the broker sends batches to
-    /// every client as they are stored.
-    pub fetch_zstd: bool,
     /// Fetch 11: the client sends its rack, and may fetch from a follower if the leader tells it to
     /// (KIP-392). In older versions clients fetch only from the leader.
     pub fetch_followers: bool,
@@ -123,7 +120,6 @@ impl VersionFlags {
             produce_zstd: from(ApiKey::Produce, 7),
             produce_topic_ids: from(ApiKey::Produce, 13),
             fetch_topic_ids: from(ApiKey::Fetch, 13),
-            fetch_zstd: from(ApiKey::Fetch, 10),
             fetch_followers: from(ApiKey::Fetch, 11),
             list_offsets_lowest: if key == ApiKey::ListOffsets {
                 lowest_timestamp(version)

@@ -5,7 +5,7 @@ use quipu_admin::groups;
 use quipu_admin::offset_reset::{OffsetChange, OffsetReset, Position, ResetTarget};
 use quipu_client::TopicPartition;
 
-use crate::actions::offset_plan::{self, Move, PLAN};
+use crate::actions::offset_plan::{self, PLAN};
 use crate::actions::outcome::{Outcome, Submitted, done};
 use crate::error::ConsoleError;
 use crate::http::params::{Params, url};
@@ -96,7 +96,6 @@ pub(super) async fn preview(visit: &Visit<'_>) -> Submitted {
     let mut clamped = Vec::new();
     let changes = reset.preview(connection, topic, &[position], &mut clamped).await?;
 
-    let moves = changes.iter().map(|it| Move { partition: it.partition, from: it.from, to: it.to });
     let note = match clamped.len() {
         0 => String::new(),
         some => format!(
@@ -104,7 +103,7 @@ pub(super) async fn preview(visit: &Visit<'_>) -> Submitted {
             counted(some, "partition")
         ),
     };
-    Ok(Outcome::Next(confirmation(group, topic, &moves.collect::<Vec<_>>(), &note)))
+    Ok(Outcome::Next(confirmation(group, topic, &changes, &note)))
 }
 
 pub(super) async fn confirm_form(visit: &Visit<'_>) -> Result<Form, ConsoleError> {
@@ -114,7 +113,7 @@ pub(super) async fn confirm_form(visit: &Visit<'_>) -> Result<Form, ConsoleError
     Ok(confirmation(params.name("group")?, params.name("topic")?, &plan, ""))
 }
 
-fn confirmation(group: &str, topic: &str, plan: &[Move], note: &str) -> Form {
+fn confirmation(group: &str, topic: &str, plan: &[OffsetChange], note: &str) -> Form {
     let effect = |distance: i64| match distance {
         0 => "none".to_owned(),
         1.. => format!("skips {}", count(distance)),
@@ -141,15 +140,15 @@ pub(super) async fn reset(visit: &Visit<'_>) -> Submitted {
 
     let connection = visit.cluster.client.for_change().await;
     let reset = OffsetReset::prepare(&connection, group).await?;
-    let committed =
-        |it: &Move| reset.committed().get(&TopicPartition::new(topic, it.partition)).copied();
+    let committed = |it: &OffsetChange| {
+        reset.committed().get(&TopicPartition::new(topic, it.partition)).copied()
+    };
     if plan.iter().any(|it| ![it.from, Some(it.to)].contains(&committed(it))) {
         let text = "The group has committed other offsets since this preview. Nothing was changed. Begin again.";
         return Err(ConsoleError::invalid(PLAN, text));
     }
 
-    let change = |it: &Move| OffsetChange { partition: it.partition, from: it.from, to: it.to };
-    reset.commit(&connection, topic, &plan.iter().map(change).collect::<Vec<_>>()).await?;
+    reset.commit(&connection, topic, &plan).await?;
     done(group_url(group), format!("Reset the offsets in {}.", counted(plan.len(), "partition")))
 }
 

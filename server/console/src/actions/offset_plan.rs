@@ -1,5 +1,7 @@
 //! The offsets of a preview. They travel in its form, so that exactly what was shown is carried out.
 
+use quipu_admin::offset_reset::OffsetChange;
+
 use crate::error::ConsoleError;
 use crate::view::form::Field;
 use crate::view::html::Html;
@@ -11,16 +13,8 @@ pub(super) const PLAN: &str = "plan";
 /// The most rows of a preview.
 const ROWS: usize = 500;
 
-/// The change of one partition's offset.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Move {
-    pub(super) partition: i32,
-    pub(super) from: Option<i64>,
-    pub(super) to: i64,
-}
-
-pub(super) fn field(plan: &[Move]) -> Field {
-    let one = |it: &Move| {
+pub(super) fn field(plan: &[OffsetChange]) -> Field {
+    let one = |it: &OffsetChange| {
         let from = it.from.map(|from| from.to_string()).unwrap_or_default();
         format!("{}:{from}:{}", it.partition, it.to)
     };
@@ -28,12 +22,12 @@ pub(super) fn field(plan: &[Move]) -> Field {
     Field::hidden(PLAN, &plan.iter().map(one).collect::<Vec<_>>().join(","))
 }
 
-pub(super) fn read(text: Option<&str>) -> Result<Vec<Move>, ConsoleError> {
+pub(super) fn read(text: Option<&str>) -> Result<Vec<OffsetChange>, ConsoleError> {
     let one = |text: &str| {
         let (partition, offsets) = text.split_once(':')?;
         let (from, to) = offsets.split_once(':')?;
         let to = to.parse().ok().filter(|to| *to >= 0)?;
-        Some(Move { partition: partition.parse().ok()?, from: from.parse().ok(), to })
+        Some(OffsetChange { partition: partition.parse().ok()?, from: from.parse().ok(), to })
     };
 
     let plan = text.and_then(|text| text.split(',').map(one).collect());
@@ -44,7 +38,7 @@ pub(super) fn read(text: Option<&str>) -> Result<Vec<Move>, ConsoleError> {
 
 /// Returns a table with these columns: the partition, both offsets, and what `effect` makes of the
 /// distance between them.
-pub(super) fn table(plan: &[Move], columns: [&str; 4], effect: fn(i64) -> String) -> Html {
+pub(super) fn table(plan: &[OffsetChange], columns: [&str; 4], effect: fn(i64) -> String) -> Html {
     let rows = plan.iter().take(ROWS).map(|it| {
         vec![
             Cell::figure(Some(it.partition)),

@@ -1,8 +1,9 @@
 //! Deletes the oldest records of a topic, after a preview.
 
+use quipu_admin::offset_reset::OffsetChange;
 use quipu_admin::record_deletion::{self, Before, Deletion};
 
-use crate::actions::offset_plan::{self, Move, PLAN};
+use crate::actions::offset_plan::{self, PLAN};
 use crate::actions::outcome::{Outcome, Submitted, done};
 use crate::error::ConsoleError;
 use crate::http::params::url;
@@ -53,8 +54,9 @@ pub(super) async fn preview(visit: &Visit<'_>) -> Submitted {
         record_deletion::plan(&visit.cluster.client.admin, topic, partition.as_slice(), before)
             .await?;
     let moves = plan.iter().filter(|it| it.to > it.from);
-    let moves: Vec<Move> =
-        moves.map(|it| Move { partition: it.partition, from: Some(it.from), to: it.to }).collect();
+    let moves: Vec<OffsetChange> = moves
+        .map(|it| OffsetChange { partition: it.partition, from: Some(it.from), to: it.to })
+        .collect();
     if moves.is_empty() {
         return Err(ConsoleError::invalid("at", "There are no records before that."));
     }
@@ -73,7 +75,7 @@ async fn topic_id(visit: &Visit<'_>, topic: &str) -> Result<String, ConsoleError
     Ok(visit.cluster.client.topic(topic).await?.topic_id.to_string())
 }
 
-fn confirmation(topic: &str, id: &str, plan: &[Move]) -> Form {
+fn confirmation(topic: &str, id: &str, plan: &[OffsetChange]) -> Form {
     let records = plan
         .iter()
         .map(|it| it.to.saturating_sub(it.from.unwrap_or(0)))
@@ -99,8 +101,11 @@ pub(super) async fn delete(visit: &Visit<'_>) -> Submitted {
         return Err(ConsoleError::invalid(PLAN, text));
     }
 
-    let deletion =
-        |it: &Move| Deletion { partition: it.partition, from: it.from.unwrap_or(0), to: it.to };
+    let deletion = |it: &OffsetChange| Deletion {
+        partition: it.partition,
+        from: it.from.unwrap_or(0),
+        to: it.to,
+    };
     let plan: Vec<Deletion> = plan.iter().map(deletion).collect();
 
     let connection = visit.cluster.client.for_change().await;

@@ -17,7 +17,7 @@ use quipu_client::TopicPartition;
 
 use crate::cluster::catalog::Catalog;
 use crate::cluster::client::Client;
-use crate::cluster::offsets::{self, MAX_MEASURED, Placed};
+use crate::cluster::offsets;
 use crate::error::ConsoleError;
 
 /// The most groups that are kept as the readers of one topic.
@@ -212,12 +212,7 @@ pub(crate) async fn lags(
 
     // A topic is measured whole, or a partition without an offset would go unnoticed.
     let topics: BTreeSet<&Arc<str>> = of_groups.iter().flatten().collect();
-    let mut placed: Vec<Placed> = Vec::new();
-    for topic in topics.iter().filter_map(|name| catalog.topic(name)) {
-        if placed.len() + topic.partitions.len() <= MAX_MEASURED {
-            placed.extend(offsets::at_leaders(topic, &topic.partitions));
-        }
-    }
+    let placed = offsets::measured(topics.iter().filter_map(|name| catalog.topic(name)));
 
     let known = |timestamp| offsets::known(&client.quick, &placed, timestamp);
     let (starts, ends) = tokio::join!(known(START), known(END));

@@ -48,6 +48,18 @@ pub(crate) fn at_leaders(
     led.map(|it| (TopicPartition::new(name.clone(), it.partition_index), it.leader_id)).collect()
 }
 
+/// Returns the partitions of as many whole topics as one page asks about.
+pub(crate) fn measured<'a>(topics: impl Iterator<Item = &'a MetadataResponseTopic>) -> Vec<Placed> {
+    let mut placed = Vec::new();
+    for topic in topics {
+        if placed.len() + topic.partitions.len() <= MAX_MEASURED {
+            placed.extend(at_leaders(topic, &topic.partitions));
+        }
+    }
+
+    placed
+}
+
 /// Requests offsets. Returns the answer of each broker.
 pub(crate) async fn by_broker(
     connection: &Connection,

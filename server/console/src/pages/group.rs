@@ -16,11 +16,10 @@ use quipu_protocol::time::Timestamp;
 
 use crate::cluster::catalog::partition_of;
 use crate::error::ConsoleError;
-use crate::http::params::url;
 use crate::view::card::{Card, columns, tile, tiles};
 use crate::view::chart::chart;
 use crate::view::html::Html;
-use crate::view::link::Link;
+use crate::view::link::{Link, record_url};
 use crate::view::message::{Tone, banner, empty, failed};
 use crate::view::page::Page;
 use crate::view::table::{Cell, PAGE_ROWS, Pager};
@@ -208,12 +207,7 @@ fn offsets(visit: &Visit<'_>, view: &GroupView, waiting: &Waiting<'_>) -> Html {
             )
         });
         let next = waiting.get(of).map(|(offset, age)| {
-            let [partition, offset] = [of.partition.to_string(), offset.to_string()];
-            let record = url(
-                "record",
-                &[("topic", &of.topic), ("partition", &partition), ("offset", &offset)],
-            );
-            Cell::Link(Link::new(&duration(*age), record))
+            Cell::Link(Link::new(&duration(*age), record_url(&of.topic, of.partition, offset.0)))
         });
 
         vec![

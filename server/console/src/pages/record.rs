@@ -14,7 +14,7 @@ use crate::records::partition_scan::Stored;
 use crate::records::{cursor, dead_letters, request};
 use crate::view::card::{Card, tile, tiles};
 use crate::view::html::Html;
-use crate::view::link::Link;
+use crate::view::link::{Link, record_url};
 use crate::view::message::{Tone, banner, empty};
 use crate::view::page::Page;
 use crate::view::table::{Cell, Table};
@@ -75,9 +75,7 @@ fn resend_links(visit: &Visit<'_>, topic: &str, stored: &Stored) -> Vec<Link> {
     };
 
     let original = origin.partition.zip(origin.offset).map(|(partition, offset)| {
-        let [partition, offset] = [partition.to_string(), offset.to_string()];
-        let place = [("topic", &*origin.topic), ("partition", &partition), ("offset", &offset)];
-        Link::new("Original record", url("record", &place))
+        Link::new("Original record", record_url(&origin.topic, partition, offset))
     });
     let offsets = cursor::write(&cursor::of_records(std::slice::from_ref(stored)));
     let back = url("send-all-again", &[("topic", topic), ("offsets", &offsets)]);

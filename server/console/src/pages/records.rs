@@ -7,7 +7,6 @@ use quipu_protocol::record::RecordHeader;
 
 use crate::error::ConsoleError;
 use crate::formats::decoder::{Decoded, FORMATS, Format};
-use crate::http::params::url;
 use crate::records::cursor::{self, Cursor, MAX_PARTITIONS};
 use crate::records::dead_letters;
 use crate::records::partition_scan::Stored;
@@ -17,7 +16,7 @@ use crate::records::search::{PARTS, is_search};
 use crate::view::card::Card;
 use crate::view::form::{Field, filter};
 use crate::view::html::Html;
-use crate::view::link::Link;
+use crate::view::link::{Link, record_url};
 use crate::view::message::{Tone, banner, empty};
 use crate::view::page::Page;
 use crate::view::text::{count, counted, some_of, visible};
@@ -285,15 +284,10 @@ impl Row {
         let of_key = || Some(format!("key: {}", key.as_ref()?.problem.as_ref()?));
         let problem = value.as_ref().and_then(|it| it.problem.clone()).or_else(of_key);
 
-        let partition = stored.partition.to_string();
-        let offset = record.offset.0.to_string();
         Row {
             partition: stored.partition,
             offset: record.offset.0,
-            href: url(
-                "record",
-                &[("topic", topic), ("partition", &partition), ("offset", &offset)],
-            ),
+            href: record_url(topic, stored.partition, record.offset.0),
             time: if record.timestamp.0 < 0 {
                 "none".into()
             } else {

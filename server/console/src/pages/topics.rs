@@ -7,7 +7,7 @@ use quipu_picture::picture::Condition;
 use quipu_protocol::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 
 use crate::cluster::catalog::{condition_of, name_of};
-use crate::cluster::offsets::{self, Logs, MAX_MEASURED, Placed};
+use crate::cluster::offsets::{self, Logs};
 use crate::error::ConsoleError;
 use crate::view::card::Card;
 use crate::view::form::{Field, filter};
@@ -55,7 +55,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     let pager = Pager::sorting(visit.params, "topics", "page", listed.len(), PAGE_ROWS);
     let topics = pager.of(&listed);
     let connection = &visit.cluster.client.quick;
-    let logs = Logs::measure(connection, &measured(topics)).await;
+    let logs = Logs::measure(connection, &offsets::measured(topics.iter().copied())).await;
 
     // Configs are costly, so only the rows that are shown get theirs.
     let rows = topics.iter().map(|topic| (name_of(topic), row(visit, topic, &logs)));
@@ -81,18 +81,6 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     page.add(silent_banner(&logs.silent));
     page.add(Card::new("Topics", body).note(note).html());
     Ok(page)
-}
-
-/// Returns the partitions of as many whole topics as one page asks about.
-fn measured(topics: &[&MetadataResponseTopic]) -> Vec<Placed> {
-    let mut placed = Vec::new();
-    for topic in topics {
-        if placed.len() + topic.partitions.len() <= MAX_MEASURED {
-            placed.extend(offsets::at_leaders(topic, &topic.partitions));
-        }
-    }
-
-    placed
 }
 
 fn row(visit: &Visit<'_>, topic: &MetadataResponseTopic, logs: &Logs) -> Vec<Cell> {

@@ -13,6 +13,7 @@ use crate::view::text::shown;
 const CONFIRM: &str = "confirm";
 
 /// A form that changes something.
+#[derive(Default)]
 pub(crate) struct Form {
     pub(crate) title: String,
     /// The page that the form belongs to.
@@ -28,7 +29,7 @@ pub(crate) struct Form {
 }
 
 /// One input.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Field {
     name: &'static str,
     label: String,
@@ -39,8 +40,9 @@ pub(crate) struct Field {
     default: String,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 enum Input {
+    #[default]
     Text,
     Lines,
     Password,
@@ -77,16 +79,7 @@ struct Filter<'a> {
 
 impl Form {
     pub(crate) fn new(title: String, parent: Option<Link>, button: &'static str) -> Form {
-        Form {
-            title,
-            parent,
-            action: None,
-            intro: Html::default(),
-            preview: Html::default(),
-            fields: Vec::new(),
-            confirmation: None,
-            button,
-        }
+        Form { title, parent, button, ..Form::default() }
     }
 
     pub(crate) fn intro(self, text: &str) -> Form {
@@ -160,15 +153,7 @@ pub(crate) fn filter(
 
 impl Field {
     pub(crate) fn text(name: &'static str, label: &str) -> Field {
-        let label = label.to_owned();
-        Field {
-            name,
-            label,
-            help: String::new(),
-            example: "",
-            input: Input::Text,
-            default: String::new(),
-        }
+        Field { name, label: label.to_owned(), ..Field::default() }
     }
 
     pub(crate) fn lines(name: &'static str, label: &str) -> Field {

@@ -1,4 +1,4 @@
-//! Links, and the URLs of topics and groups.
+//! Links, and the URLs of topics, groups and records.
 
 use crate::http::params::url;
 use crate::view::text::shown;
@@ -56,4 +56,9 @@ pub(crate) fn topic_url(name: &str) -> String {
 
 pub(crate) fn group_url(name: &str) -> String {
     url("group", &[("group", name)])
+}
+
+pub(crate) fn record_url(topic: &str, partition: i32, offset: i64) -> String {
+    let [partition, offset] = [partition.to_string(), offset.to_string()];
+    url("record", &[("topic", topic), ("partition", &partition), ("offset", &offset)])
 }

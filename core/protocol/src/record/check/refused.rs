@@ -1,7 +1,5 @@
 //! The reasons to refuse a batch, with the error codes that Kafka's clients know.
 
-use std::fmt;
-
 /// The refusal of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
@@ -20,51 +18,30 @@ impl Refused {
         Refused { kind, message: message.into(), record_errors: Vec::new() }
     }
 
-    /// Returns the error code for the response: [`RefusedKind::code`].
+    /// Returns the error code for the response.
     pub fn code(&self) -> i16 {
-        self.kind.code()
+        self.kind as i16
     }
 }
 
-impl fmt::Display for Refused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-/// The error codes with which batches are refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The error codes with which batches are refused (`org.apache.kafka.common.protocol.Errors`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusedKind {
     /// CORRUPT_MESSAGE: the checksum or the length does not match the bytes. A retry may help.
-    CorruptMessage,
+    CorruptMessage = 2,
     /// MESSAGE_TOO_LARGE: the batch is too large. The Java client splits it and sends the parts.
-    MessageTooLarge,
+    MessageTooLarge = 10,
     /// INVALID_TIMESTAMP: a timestamp is out of the topic's bounds, or of a type that only the
     /// broker sets.
-    InvalidTimestamp,
+    InvalidTimestamp = 32,
     /// UNSUPPORTED_COMPRESSION_TYPE: the codec does not exist, or the version of the request does
     /// not allow it.
-    UnsupportedCompressionType,
+    UnsupportedCompressionType = 76,
     /// TRANSACTIONAL_ID_AUTHORIZATION_FAILED: the batch belongs to a transaction that the request
     /// does not name, or that the client may not write to.
-    Transactional,
+    Transactional = 53,
     /// TOPIC_AUTHORIZATION_FAILED: the client may not write to the topic.
-    Denied,
+    Denied = 29,
     /// INVALID_RECORD: the batch breaks any other rule of the format or the topic.
-    InvalidRecord,
-}
-
-impl RefusedKind {
-    /// Returns Kafka's error code (`org.apache.kafka.common.protocol.Errors`).
-    pub fn code(self) -> i16 {
-        match self {
-            RefusedKind::CorruptMessage => 2,
-            RefusedKind::MessageTooLarge => 10,
-            RefusedKind::Denied => 29,
-            RefusedKind::InvalidTimestamp => 32,
-            RefusedKind::Transactional => 53,
-            RefusedKind::UnsupportedCompressionType => 76,
-            RefusedKind::InvalidRecord => 87,
-        }
-    }
+    InvalidRecord = 87,
 }

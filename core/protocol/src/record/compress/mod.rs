@@ -26,14 +26,16 @@ const ZSTD_WINDOW_LOG: u32 = 27;
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// Why a body cannot be decompressed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CompressionError {
     /// The output would exceed the limit.
+    #[error("the batch decompresses to more than {limit} bytes")]
     TooLarge {
         /// The limit in bytes.
         limit: usize,
     },
     /// The body is not valid for its codec.
+    #[error("the batch does not decompress with {codec}: {why}")]
     Corrupt {
         /// The codec.
         codec: Codec,
@@ -41,21 +43,6 @@ pub enum CompressionError {
         why: String,
     },
 }
-
-impl fmt::Display for CompressionError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            CompressionError::TooLarge { limit } => {
-                write!(f, "the batch decompresses to more than {limit} bytes")
-            }
-            CompressionError::Corrupt { codec, why } => {
-                write!(f, "the batch does not decompress with {codec}: {why}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for CompressionError {}
 
 /// Decompresses the body of a batch piece by piece. It keeps one piece and the codec's window in
 /// memory: see [`demand()`]. It trusts no size that the input declares.
