@@ -352,7 +352,7 @@ fn the_list_of_records_at_fault_is_bounded() {
     let rules = TopicRules { compacted: true, ..TopicRules::default() };
     let refused = refusal(builder.build().to_bytes(), &rules);
     assert_eq!(refused.record_errors.len(), 100);
-    assert!(refused.message.contains("10000"), "{refused}");
+    assert!(refused.message.contains("10000"), "{refused:?}");
 }
 
 #[test]
@@ -417,5 +417,5 @@ fn record_size_is_limited_in_compressed_batches() {
 
     let refused = refusal(bytes(Codec::Lz4), &allowing(20));
     assert_eq!(refused.kind, RefusedKind::InvalidRecord);
-    assert!(refused.message.contains("max.decompressed.message.bytes"), "{refused}");
+    assert!(refused.message.contains("max.decompressed.message.bytes"), "{refused:?}");
 }
