@@ -106,7 +106,7 @@ fn list(dirs: &[PathBuf], format: &str) -> Result<ExitCode, Failure> {
         "nothing is set aside\n".to_owned()
     } else {
         let rows = found.into_iter().map(|(path, bytes)| vec![path, size(bytes as i64)]);
-        table(&["PATH", "SIZE"], &rows.collect::<Vec<_>>())
+        table(&["PATH", "SIZE"], rows)
     };
 
     // A reader may close the pipe early.

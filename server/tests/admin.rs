@@ -9,7 +9,6 @@ use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
 use quipu_admin::group_view::GroupView;
 use quipu_admin::offset_reset::{OffsetChange, OffsetReset, Position, ResetTarget};
-use quipu_admin::tokens;
 use quipu_admin::topics::{self, NewTopic};
 use quipu_client::ClientSettings;
 use quipu_protocol::wire::ErrorCode;
@@ -67,10 +66,6 @@ async fn refusals_carry_their_error_codes() {
     let AdminError::Topic { cause, .. } = error else { panic!("{error}") };
     assert_eq!(cause.code, ErrorCode::TOPIC_ALREADY_EXISTS);
     assert!(matches!(topics::find(&cluster, "u").await, Err(AdminError::TopicNotFound { .. })));
-
-    // Tokens need a login.
-    assert!(matches!(tokens::create(&cluster, &[], None).await, Err(AdminError::Refused(_))));
-    assert!(matches!(tokens::list(&cluster).await, Err(AdminError::Refused(_))));
 }
 
 #[tokio::test]

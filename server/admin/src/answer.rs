@@ -69,8 +69,4 @@ answers! {
     AlterUserScramCredentials: alter_user_scram_credentials::AlterUserScramCredentialsResponse,
     AddRaftVoter: add_raft_voter::AddRaftVoterResponse,
     RemoveRaftVoter: remove_raft_voter::RemoveRaftVoterResponse,
-    CreateDelegationToken: create_delegation_token::CreateDelegationTokenResponse,
-    RenewDelegationToken: renew_delegation_token::RenewDelegationTokenResponse,
-    ExpireDelegationToken: expire_delegation_token::ExpireDelegationTokenResponse,
-    DescribeDelegationToken: describe_delegation_token::DescribeDelegationTokenResponse,
 }

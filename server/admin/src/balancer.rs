@@ -10,14 +10,10 @@ use quipu_base::config::balancer::BalancerMode;
 use quipu_base::text::{counted, size};
 use quipu_client::Target;
 use quipu_protocol::ids::BrokerId;
-use quipu_protocol::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
-};
-use quipu_protocol::wire::resource_type::BROKER;
 
 use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
 use crate::connection::Connection;
-use crate::error::{AdminError, BrokerError, Missing};
+use crate::error::AdminError;
 use crate::reassignments::progress::{Reassignment, measure};
 
 /// The pause between two requests for the status.
@@ -38,18 +34,11 @@ pub struct Progress {
 
 /// Requests the status of the balancer.
 pub async fn status(cluster: &Connection) -> Result<BalancerStatus, AdminError> {
-    let resource = DescribeConfigsResource {
-        resource_type: BROKER,
-        resource_name: String::new(),
-        configuration_keys: Some(vec![STATUS.into()]),
-    };
-    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let mut response: DescribeConfigsResponse = cluster.send(Target::Controller, request).await?;
+    let found =
+        configs::describe_named(cluster, Target::Controller, ResourceKind::Broker, "", &[STATUS])
+            .await?;
 
-    let result = response.results.pop().ok_or(AdminError::Incomplete(Missing::Configs))?;
-    BrokerError::check(result.error_code, result.error_message.as_deref())?;
-
-    let values = result.configs.iter().filter(|config| config.name == STATUS);
+    let values = found.iter().filter(|config| config.name == STATUS);
     BalancerStatus::decode(values.filter_map(|config| config.value.as_deref()))
         .ok_or(AdminError::NoBalancer)
 }

@@ -1,5 +1,6 @@
 //! Describes and unregisters single brokers.
 
+use quipu_base::health::finding::partitions;
 use quipu_client::{Target, TopicPartition};
 use quipu_protocol::wire::messages::api_versions::ApiVersionsResponse;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
@@ -27,23 +28,14 @@ pub async fn unregister(cluster: &Connection, broker: i32) -> Result<Unregistere
         return Err(AdminError::OnlyHolder { broker, partition });
     }
 
-    let note = remove_registration(cluster, broker).await?;
-    let replicas_left = replicas_at(&cluster.metadata(None).await?, broker);
-    Ok(Unregistered { replicas_left, note })
-}
-
-/// Unregisters a broker that is known to have no replicas. Returns a remark of the controller.
-pub async fn remove_registration(
-    cluster: &Connection,
-    broker: i32,
-) -> Result<Option<String>, AdminError> {
     let response: UnregisterBrokerResponse =
         cluster.send(Target::Any, UnregisterBrokerRequest { broker_id: broker }).await?;
     let note = response.error_message.filter(|note| !note.is_empty());
     BrokerError::check(response.error_code, note.as_deref())
         .map_err(|cause| AdminError::AtBroker { broker, cause: Box::new(cause.into()) })?;
 
-    Ok(note)
+    let replicas_left = replicas_on(&cluster.metadata(None).await?, &[broker]);
+    Ok(Unregistered { replicas_left, note })
 }
 
 /// Returns the requests and versions that a broker supports. `software` is the name of the caller.
@@ -57,15 +49,13 @@ pub async fn api_versions(
 
 /// Returns a partition that a broker leads as its only in-sync replica.
 fn led_alone_by(metadata: &MetadataResponse, broker: i32) -> Option<TopicPartition> {
-    metadata.topics.iter().find_map(|topic| {
-        let mut partitions = topic.partitions.iter();
-        let found = partitions.find(|it| it.leader_id == broker && it.isr_nodes == [broker])?;
-
-        Some(TopicPartition::new(topic.name.as_deref()?, found.partition_index))
-    })
+    let (topic, found) =
+        partitions(metadata).find(|(_, it)| it.leader_id == broker && it.isr_nodes == [broker])?;
+    Some(TopicPartition::new(topic, found.partition_index))
 }
 
-fn replicas_at(metadata: &MetadataResponse, broker: i32) -> usize {
-    let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-    partitions.filter(|partition| partition.replica_nodes.contains(&broker)).count()
+/// Returns the number of replicas that are assigned to these brokers.
+pub(crate) fn replicas_on(metadata: &MetadataResponse, brokers: &[i32]) -> usize {
+    let replicas = partitions(metadata).flat_map(|(_, it)| &it.replica_nodes);
+    replicas.filter(|id| brokers.contains(id)).count()
 }

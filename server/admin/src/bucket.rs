@@ -7,7 +7,7 @@ use crate::cluster_view::ClusterView;
 use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
 use crate::connection::Connection;
 use crate::error::AdminError;
-use crate::health::Health;
+use crate::health::examine;
 
 /// Sends a command. Returns false without sending it if the brokers are not Quipu: they would
 /// store it as a config.
@@ -25,7 +25,7 @@ pub async fn command(cluster: &Connection, command: &str) -> Result<bool, AdminE
 
 /// Returns why the cluster does not write to its store yet, or `None` once it does.
 pub async fn hindrance(cluster: &Connection) -> Result<Option<String>, AdminError> {
-    let health = Health::examine(cluster, &[]).await?;
+    let health = examine(cluster, &[]).await?;
     let text_of =
         |code| health.findings.iter().find(|it| it.code == code).map(|it| it.text.clone());
 

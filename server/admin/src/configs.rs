@@ -13,7 +13,7 @@ use quipu_protocol::wire::messages::incremental_alter_configs::{
 use quipu_protocol::wire::resource_type::{BROKER, GROUP, TOPIC};
 
 use crate::connection::Connection;
-use crate::error::{AdminError, BrokerError, Missing};
+use crate::error::{AdminError, Missing, accepted};
 
 /// The operations of IncrementalAlterConfigs.
 const SET: i8 = 0;
@@ -88,7 +88,7 @@ pub async fn alter(
     let response: IncrementalAlterConfigsResponse = cluster.send(target, request).await?;
     let result =
         response.responses.into_iter().next().ok_or(AdminError::Incomplete(Missing::Configs))?;
-    Ok(BrokerError::check(result.error_code, result.error_message.as_deref())?)
+    accepted(result.error_code, &result.error_message)
 }
 
 /// Returns all configs of these topics, or of one broker, with their synonyms.
@@ -118,12 +118,35 @@ pub async fn describe_one(
     kind: ResourceKind,
     name: &str,
 ) -> Result<Vec<DescribeConfigsResourceResult>, AdminError> {
-    let result = describe(cluster, kind, &[name.into()]).await?.pop();
-    let mut result = result.ok_or(AdminError::Incomplete(Missing::Configs))?;
-    BrokerError::check(result.error_code, result.error_message.as_deref())?;
+    let mut configs = configs_in(describe(cluster, kind, &[name.into()]).await?)?;
+    configs.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(configs)
+}
 
-    result.configs.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(result.configs)
+/// Requests configs of one resource by their names. Quipu reports its state in such configs.
+pub(crate) async fn describe_named(
+    cluster: &Connection,
+    target: Target,
+    kind: ResourceKind,
+    name: &str,
+    configs: &[&str],
+) -> Result<Vec<DescribeConfigsResourceResult>, AdminError> {
+    let resource = DescribeConfigsResource {
+        resource_type: kind.code(),
+        resource_name: name.into(),
+        configuration_keys: Some(configs.iter().map(|name| name.to_string()).collect()),
+    };
+    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+
+    configs_in(cluster.send::<DescribeConfigsResponse>(target, request).await?.results)
+}
+
+/// Returns the configs of the only resource of a response, or its error.
+fn configs_in(
+    mut results: Vec<DescribeConfigsResult>,
+) -> Result<Vec<DescribeConfigsResourceResult>, AdminError> {
+    let result = results.pop().ok_or(AdminError::Incomplete(Missing::Configs))?;
+    accepted(result.error_code, &result.error_message).map(|()| result.configs)
 }
 
 /// Returns the operations that set and delete these configs.

@@ -9,12 +9,12 @@ use quipu_base::health::observations::BrokerView;
 use quipu_client::Target;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::ErrorCode;
-use quipu_protocol::wire::messages::metadata::MetadataResponse;
 use quipu_protocol::wire::messages::unregister_broker::{
     UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
 
 use crate::balancer;
+use crate::brokers::replicas_on;
 use crate::cluster_view::ClusterView;
 use crate::configs::Mode;
 use crate::connection::Connection;
@@ -96,9 +96,4 @@ async fn try_to_unregister(
         balancer::command(cluster, BalancerCommand::Include(BrokerId(broker)), Mode::Apply).await?;
     }
     Ok(())
-}
-
-fn replicas_on(metadata: &MetadataResponse, brokers: &[i32]) -> usize {
-    let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-    partitions.flat_map(|it| &it.replica_nodes).filter(|id| brokers.contains(id)).count()
 }

@@ -5,9 +5,6 @@ use quipu_client::Target;
 use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
-use quipu_protocol::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
-};
 use quipu_protocol::wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
@@ -15,10 +12,10 @@ use quipu_protocol::wire::messages::list_groups::{
     ListGroupsRequest, ListGroupsResponse, ListedGroup,
 };
 use quipu_protocol::wire::messages::metadata::MetadataResponseBroker;
-use quipu_protocol::wire::resource_type::GROUP;
 
+use crate::configs::{ResourceKind, describe_named};
 use crate::connection::Connection;
-use crate::error::{AdminError, BrokerError, Missing, Partial, accepted};
+use crate::error::{AdminError, BrokerError, Missing, Partial};
 
 /// An event in the life of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,19 +92,10 @@ pub async fn coordinator(
 
 /// Returns the last rebalances of a group, since its coordinator took over. Only Quipu keeps them.
 pub async fn history(cluster: &Connection, group: &str) -> Result<Vec<GroupEvent>, AdminError> {
-    let resource = DescribeConfigsResource {
-        resource_type: GROUP,
-        resource_name: group.into(),
-        configuration_keys: Some(vec![HISTORY.into()]),
-    };
+    let target = Target::Group(group.into());
+    let configs = describe_named(cluster, target, ResourceKind::Group, group, &[HISTORY]).await?;
 
-    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let response: DescribeConfigsResponse =
-        cluster.send(Target::Group(group.into()), request).await?;
-    response.results.iter().try_for_each(|r| accepted(r.error_code, &r.error_message))?;
-
-    let text =
-        response.results.iter().flat_map(|r| &r.configs).find_map(|config| config.value.as_ref());
+    let text = configs.iter().find_map(|config| config.value.as_ref());
     let lines = text.ok_or(AdminError::NoHistory)?.lines();
     let event = |(ms, text): (&str, &str)| GroupEvent {
         at: Timestamp(ms.parse().unwrap_or(0)),

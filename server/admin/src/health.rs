@@ -2,12 +2,10 @@
 
 mod after_recovery;
 
-use std::collections::BTreeMap;
-use std::ops::Deref;
 use std::time::Duration;
 
 use quipu_base::health::finding::{self, AddedReplicas, Expectations, MIN_INSYNC};
-use quipu_base::health::verdict;
+use quipu_base::health::verdict::Health;
 use quipu_client::Address;
 use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
@@ -30,20 +28,8 @@ const CUT_OFF_PAUSE: Duration = Duration::from_millis(2_100);
 /// How often that is tried.
 const CUT_OFF_TRIES: usize = 3;
 
-/// All findings about a cluster that was asked for them.
-#[derive(Debug)]
-pub struct Health(verdict::Health);
-
-impl Deref for Health {
-    type Target = verdict::Health;
-
-    fn deref(&self) -> &verdict::Health {
-        &self.0
-    }
-}
-
 /// Requests `min.insync.replicas` of each topic.
-async fn expectations(
+pub(crate) async fn expectations(
     cluster: &Connection,
     metadata: &MetadataResponse,
 ) -> Result<Expectations, AdminError> {
@@ -95,14 +81,6 @@ pub(crate) async fn of_all_topics(
     Ok(all)
 }
 
-/// Returns `min.insync.replicas` of the topics whose configs the user may read.
-pub(crate) async fn min_insync(
-    cluster: &Connection,
-    metadata: &MetadataResponse,
-) -> Result<BTreeMap<String, i32>, AdminError> {
-    Ok(expectations(cluster, metadata).await?.min_insync)
-}
-
 /// Requests the replicas that reassignments are adding, if any replica is out of sync. If the
 /// controller does not say, they count as missing.
 async fn added_replicas(cluster: &Connection, metadata: &MetadataResponse) -> AddedReplicas {
@@ -115,51 +93,42 @@ async fn added_replicas(cluster: &Connection, metadata: &MetadataResponse) -> Ad
     ongoing.into_iter().map(|(partition, state)| (partition, state.adding)).collect()
 }
 
-impl Health {
-    /// Examines a cluster. If no broker sends metadata, the `bootstrap` brokers may still say why.
-    pub async fn examine(
-        cluster: &Connection,
-        bootstrap: &[Address],
-    ) -> Result<Health, AdminError> {
-        let mut metadata = match cluster.metadata(None).await {
-            Ok(metadata) => metadata,
-            Err(error) => {
-                let why = why_no_quorum(cluster, bootstrap).await.ok_or(error)?;
-                return Ok(Health(verdict::Health::without_quorum(why)));
-            }
-        };
-
-        let mut view = ClusterView::describe(cluster, &metadata).await;
-        for _ in 0..CUT_OFF_TRIES {
-            if !view.is_from_cut_off_broker() {
-                break;
-            }
-
-            tokio::time::sleep(CUT_OFF_PAUSE).await;
-            metadata = cluster.metadata(None).await.unwrap_or(metadata);
-            view = ClusterView::describe(cluster, &metadata).await;
+/// Examines a cluster. If no broker sends metadata, the `bootstrap` brokers may still say why.
+pub async fn examine(cluster: &Connection, bootstrap: &[Address]) -> Result<Health, AdminError> {
+    let mut metadata = match cluster.metadata(None).await {
+        Ok(metadata) => metadata,
+        Err(error) => {
+            let why = why_no_quorum(cluster, bootstrap).await.ok_or(error)?;
+            return Ok(Health::without_quorum(why));
         }
-        Health::of_view(cluster, &view, &metadata).await
-    }
+    };
 
-    /// Examines a cluster whose state was already requested.
-    pub async fn of_view(
-        cluster: &Connection,
-        view: &ClusterView,
-        metadata: &MetadataResponse,
-    ) -> Result<Health, AdminError> {
-        let mut expected = expectations(cluster, metadata).await?;
-        if view.quorum.is_ok() {
-            expected.adding = added_replicas(cluster, metadata).await;
-            expected.mismatches = after_recovery::mismatches(cluster, view, metadata).await;
+    let mut view = ClusterView::describe(cluster, &metadata).await;
+    for _ in 0..CUT_OFF_TRIES {
+        if !view.is_from_cut_off_broker() {
+            break;
         }
 
-        Ok(Health::of(view, metadata, &expected))
+        tokio::time::sleep(CUT_OFF_PAUSE).await;
+        metadata = cluster.metadata(None).await.unwrap_or(metadata);
+        view = ClusterView::describe(cluster, &metadata).await;
+    }
+    of_view(cluster, &view, &metadata).await
+}
+
+/// Examines a cluster whose state was already requested.
+pub async fn of_view(
+    cluster: &Connection,
+    view: &ClusterView,
+    metadata: &MetadataResponse,
+) -> Result<Health, AdminError> {
+    let mut expected = expectations(cluster, metadata).await?;
+    if view.quorum.is_ok() {
+        expected.adding = added_replicas(cluster, metadata).await;
+        expected.mismatches = after_recovery::mismatches(cluster, view, metadata).await;
     }
 
-    fn of(view: &ClusterView, metadata: &MetadataResponse, expected: &Expectations) -> Health {
-        Health(verdict::Health::of(&view.observations(), metadata, expected))
-    }
+    Ok(Health::of(&view.observations(), metadata, &expected))
 }
 
 #[cfg(test)]

@@ -41,7 +41,6 @@ pub mod reassignments;
 pub mod record_deletion;
 pub mod records;
 pub mod share_groups;
-pub mod tokens;
 pub mod topics;
 pub mod transaction_abort;
 pub mod transactions;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::health::finding;
 use quipu_client::Target;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::Response;
@@ -84,21 +85,16 @@ pub(crate) async fn replica_sizes(
 
 /// Returns the leader of each partition that has one.
 pub(crate) fn leaders(metadata: &MetadataResponse) -> BTreeMap<Partition, i32> {
-    let topics =
-        metadata.topics.iter().filter_map(|topic| Some((topic.name.clone()?, &topic.partitions)));
-    let all = topics.flat_map(|(name, partitions)| {
-        partitions.iter().map(move |p| ((name.clone(), p.partition_index), p.leader_id))
-    });
-    all.filter(|(_, leader)| *leader >= 0).collect()
+    let led = finding::partitions(metadata).filter(|(_, p)| p.leader_id >= 0);
+    led.map(|(topic, p)| ((topic.to_owned(), p.partition_index), p.leader_id)).collect()
 }
 
 fn log_dirs_request(partitions: &BTreeSet<Partition>) -> DescribeLogDirsRequest {
-    let mut topics: Vec<DescribableLogDirTopic> = Vec::new();
-    for (topic, partition) in partitions {
-        if topics.last().is_none_or(|last| last.topic != *topic) {
-            topics.push(DescribableLogDirTopic { topic: topic.clone(), partitions: Vec::new() });
-        }
-        topics.last_mut().expect("a topic was begun").partitions.push(*partition);
-    }
-    DescribeLogDirsRequest { topics: Some(topics) }
+    let partitions = Vec::from_iter(partitions);
+    let topics = partitions.chunk_by(|a, b| a.0 == b.0).map(|same| DescribableLogDirTopic {
+        topic: same[0].0.clone(),
+        partitions: same.iter().map(|(_, partition)| *partition).collect(),
+    });
+
+    DescribeLogDirsRequest { topics: Some(topics.collect()) }
 }

@@ -17,7 +17,7 @@ pub async fn hindrance(cluster: &Connection, broker: i32) -> Result<Option<Hindr
     let stop = PlannedStop { broker, in_maintenance: maintained.map(|it| it.id.0).collect() };
 
     let metadata = cluster.metadata(None).await?;
-    let configured = health::min_insync(cluster, &metadata).await?;
+    let configured = health::expectations(cluster, &metadata).await?.min_insync;
     let min_insync = |topic: &str| configured.get(topic).map_or(1, |needed| *needed as usize);
     if let Some(found) = stop.hindrance_in_partitions(&metadata, min_insync) {
         return Ok(Some(found));

@@ -17,18 +17,33 @@ pub async fn topics(
     cluster: &Connection,
     broker: Target,
 ) -> Result<Vec<MetadataResponseTopic>, AdminError> {
-    let mut request = DescribeTopicPartitionsRequest {
+    let request = DescribeTopicPartitionsRequest {
         response_partition_limit: PARTITIONS_AT_ONCE as i32,
         ..Default::default()
     };
-    let mut topics = Vec::new();
+
+    Ok(pages(cluster, broker, request).await?.into_iter().map(topic).collect())
+}
+
+/// Requests all pages, and joins them. A topic with many partitions continues on the next page.
+pub(crate) async fn pages(
+    cluster: &Connection,
+    broker: Target,
+    mut request: DescribeTopicPartitionsRequest,
+) -> Result<Vec<DescribeTopicPartitionsResponseTopic>, AdminError> {
+    let mut topics: Vec<DescribeTopicPartitionsResponseTopic> = Vec::new();
     let mut pace = Pace::default();
 
     loop {
         pace.next_request().await;
         let page: DescribeTopicPartitionsResponse =
             cluster.send(broker.clone(), request.clone()).await?;
-        page.topics.into_iter().for_each(|part| add(&mut topics, part));
+        for part in page.topics {
+            match topics.last_mut().filter(|last| last.name == part.name) {
+                Some(last) => last.partitions.extend(part.partitions),
+                None => topics.push(part),
+            }
+        }
 
         let Some(next) = page.next_cursor else { return Ok(topics) };
         request.cursor = Some(DescribeTopicPartitionsRequestCursor {
@@ -38,20 +53,14 @@ pub async fn topics(
     }
 }
 
-/// Adds a part of a topic. One with many partitions continues on the next page.
-fn add(topics: &mut Vec<MetadataResponseTopic>, part: DescribeTopicPartitionsResponseTopic) {
-    let partitions = part.partitions.into_iter().map(partition);
-
-    match topics.last_mut().filter(|last| last.name == part.name) {
-        Some(last) => last.partitions.extend(partitions),
-        None => topics.push(MetadataResponseTopic {
-            error_code: part.error_code,
-            name: part.name,
-            topic_id: part.topic_id,
-            is_internal: part.is_internal,
-            partitions: partitions.collect(),
-            ..Default::default()
-        }),
+fn topic(described: DescribeTopicPartitionsResponseTopic) -> MetadataResponseTopic {
+    MetadataResponseTopic {
+        error_code: described.error_code,
+        name: described.name,
+        topic_id: described.topic_id,
+        is_internal: described.is_internal,
+        partitions: described.partitions.into_iter().map(partition).collect(),
+        ..Default::default()
     }
 }
 

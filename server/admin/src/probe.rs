@@ -50,44 +50,45 @@ pub(crate) fn versions_request(software: &str) -> Request {
 /// Returns the address that is the first to answer, if one does so soon. A broker that can only say
 /// why it has no quorum counts, too.
 pub(crate) async fn first_answering(security: &Security, addresses: &[Address]) -> Option<Address> {
-    let mut probes = JoinSet::new();
-    for address in addresses.iter().take(MAX_CONCURRENT_REQUESTS).cloned() {
-        let request = versions_request("quipu-cli");
-        let call = call_at(security.clone(), address.clone(), request, RACE_TIMEOUT);
-        probes.spawn(async move { call.await.ok().map(|_| address) });
-    }
-
-    while let Some(Ok(answering)) = probes.join_next().await {
-        if answering.is_some() {
-            return answering;
-        }
-    }
-    None
+    first_where(addresses, |address| {
+        let call = call_at(security.clone(), address, versions_request("quipu-cli"), RACE_TIMEOUT);
+        async { call.await.is_ok() }
+    })
+    .await
 }
 
 /// Returns the first of these addresses that accepts a connection and keeps it, as a broker does
 /// that cannot serve yet. Other services answer in another protocol, or close the connection.
 pub(crate) async fn first_waiting(security: &Security, addresses: &[Address]) -> Option<Address> {
+    first_where(addresses, |address| keeps_connection(security.clone(), address)).await
+}
+
+/// Probes several addresses at once. Returns the first one that passes.
+async fn first_where<F>(addresses: &[Address], probe: impl Fn(Address) -> F) -> Option<Address>
+where
+    F: Future<Output = bool> + Send + 'static,
+{
     let mut probes = JoinSet::new();
+
     for address in addresses.iter().take(MAX_CONCURRENT_REQUESTS).cloned() {
-        let security = security.clone();
-        probes.spawn(async move { keeps_connection(security, &address).await.then_some(address) });
+        let passes = probe(address.clone());
+        probes.spawn(async move { passes.await.then_some(address) });
     }
 
-    while let Some(Ok(waiting)) = probes.join_next().await {
-        if waiting.is_some() {
-            return waiting;
+    while let Some(Ok(passed)) = probes.join_next().await {
+        if passed.is_some() {
+            return passed;
         }
     }
     None
 }
 
-async fn keeps_connection(security: Security, address: &Address) -> bool {
-    if dial(address, PROBE_TIMEOUT).await.is_err() {
+async fn keeps_connection(security: Security, address: Address) -> bool {
+    if dial(&address, PROBE_TIMEOUT).await.is_err() {
         return false;
     }
 
-    let settings = ClientSettings::new(vec![address.clone()]);
+    let settings = ClientSettings::new(vec![address]);
     let (kafka, mut events) = Kafka::open_secured(settings, security);
     tokio::select! {
         biased;

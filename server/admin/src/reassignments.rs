@@ -9,6 +9,7 @@ pub mod progress;
 
 use std::collections::BTreeMap;
 
+use quipu_base::health::finding;
 use quipu_client::{Target, TopicPartition};
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::alter_partition_reassignments::{
@@ -22,6 +23,7 @@ use self::placement::{Constraints, Move, place};
 use self::progress::{Partition, Reassignment, list_all};
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError};
+use crate::offsets;
 use crate::topics::why_not_listed;
 
 /// The most partitions that one request moves.
@@ -129,16 +131,8 @@ pub async fn cancel(
     filter.chosen(&cluster.metadata(None).await?)?;
 
     let partitions: Vec<Partition> = list(cluster, filter).await?.into_keys().collect();
-    call_off(cluster, &partitions).await?;
+    alter(cluster, partitions.iter().map(|of| (of.clone(), None)).collect()).await?;
     Ok(partitions)
-}
-
-/// Cancels the reassignments of these partitions.
-pub(crate) async fn call_off(
-    cluster: &Connection,
-    partitions: &[Partition],
-) -> Result<(), AdminError> {
-    alter(cluster, partitions.iter().map(|of| (of.clone(), None)).collect()).await
 }
 
 impl PartitionFilter {
@@ -153,21 +147,10 @@ impl PartitionFilter {
                 return Err(AdminError::TopicNotListed { topic: topic.clone() });
             };
 
-            let partitions = &found.partitions;
-            let is_there = |p: &&i32| partitions.iter().any(|there| there.partition_index == **p);
-            if let Some(missing) = self.partitions.iter().find(|p| !is_there(p)) {
-                return Err(AdminError::PartitionNotFound {
-                    topic: topic.to_string(),
-                    partition: *missing,
-                });
-            }
+            offsets::chosen(found, &self.partitions)?;
         }
 
-        let topics = metadata
-            .topics
-            .iter()
-            .filter_map(|topic| Some((topic.name.clone()?, &topic.partitions)));
-        let all = topics.flat_map(|(name, all)| all.iter().map(move |p| (name.clone(), p.clone())));
+        let all = finding::partitions(metadata).map(|(name, p)| (name.to_owned(), p.clone()));
         let mut chosen: Vec<_> =
             all.filter(|(name, p)| self.contains(name, p.partition_index)).collect();
 

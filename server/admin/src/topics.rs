@@ -18,8 +18,7 @@ use quipu_protocol::wire::messages::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
 use quipu_protocol::wire::messages::describe_topic_partitions::{
-    DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor,
-    DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponseTopic, TopicRequest,
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponseTopic, TopicRequest,
 };
 use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 
@@ -27,6 +26,7 @@ use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing, Partial, is_denial};
 use crate::offsets::{END, START, list_offsets, queries};
+use crate::paged_metadata::pages;
 
 /// A topic to create. The broker's defaults apply to what is not given.
 #[derive(Clone, Debug, Default)]
@@ -224,27 +224,10 @@ pub async fn describe_partitions(
     names: &[String],
 ) -> Result<BTreeMap<String, DescribeTopicPartitionsResponseTopic>, AdminError> {
     let topics = names.iter().map(|name| TopicRequest { name: name.clone() }).collect();
-    let mut request = DescribeTopicPartitionsRequest { topics, ..Default::default() };
-    let mut found: BTreeMap<String, DescribeTopicPartitionsResponseTopic> = BTreeMap::new();
+    let request = DescribeTopicPartitionsRequest { topics, ..Default::default() };
+    let found = pages(cluster, Target::Any, request).await?;
 
-    loop {
-        let page: DescribeTopicPartitionsResponse =
-            cluster.send(Target::Any, request.clone()).await?;
-        for mut topic in page.topics {
-            let partitions = std::mem::take(&mut topic.partitions);
-            found
-                .entry(topic.name.clone().unwrap_or_default())
-                .or_insert(topic)
-                .partitions
-                .extend(partitions);
-        }
-
-        let Some(next) = page.next_cursor else { return Ok(found) };
-        request.cursor = Some(DescribeTopicPartitionsRequestCursor {
-            topic_name: next.topic_name,
-            partition_index: next.partition_index,
-        });
-    }
+    Ok(found.into_iter().map(|topic| (topic.name.clone().unwrap_or_default(), topic)).collect())
 }
 
 /// Changes the configs of a topic and raises its number of partitions. Both are validated before
@@ -339,18 +322,16 @@ pub fn topic_of<'a>(
             Err(AdminError::TopicNotFound { topic: name.to_string() })
         }
         // In old versions, a topic has an error of its own if one of its partitions has no leader.
-        Some(topic) if topic.error_code.is_err() && topic.partitions.is_empty() => {
-            Err(AdminError::Topic {
-                topic: name.to_string(),
-                cause: BrokerError::new(topic.error_code, None),
-            })
+        Some(topic) if topic.partitions.is_empty() => {
+            check(name, topic.error_code, None).map(|()| topic)
         }
         Some(topic) => Ok(topic),
         None => Err(AdminError::Incomplete(Missing::Topic(name.into()))),
     }
 }
 
-fn check(topic: &str, code: ErrorCode, message: Option<&str>) -> Result<(), AdminError> {
+/// Fails with the error that a response has for a topic, if it has one.
+pub fn check(topic: &str, code: ErrorCode, message: Option<&str>) -> Result<(), AdminError> {
     BrokerError::check(code, message)
         .map_err(|cause| AdminError::Topic { topic: topic.into(), cause })
 }

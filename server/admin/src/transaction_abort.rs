@@ -15,7 +15,7 @@ use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing};
-use crate::topics;
+use crate::{offsets, topics};
 
 /// The pause before a check is repeated because leaders have changed.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -28,12 +28,7 @@ pub async fn find_open(
     start_offset: Option<i64>,
 ) -> Result<ProducerState, AdminError> {
     let topic = topics::find(cluster, &of.topic).await?;
-    if !topic.partitions.iter().any(|p| p.partition_index == of.partition) {
-        return Err(AdminError::PartitionNotFound {
-            topic: of.topic.to_string(),
-            partition: of.partition,
-        });
-    }
+    offsets::chosen(&topic, &[of.partition])?;
 
     chosen(of, &open(cluster, of).await?, start_offset)
 }
@@ -106,25 +101,8 @@ fn at_broker(broker: BrokerId, cause: AdminError) -> AdminError {
     AdminError::AtBroker { broker: broker.0, cause: Box::new(cause) }
 }
 
-/// Has the partition's leader write a marker that aborts the producer's transaction.
-pub async fn abort(
-    cluster: &Connection,
-    of: &TopicPartition,
-    by: &ProducerState,
-) -> Result<(), AdminError> {
-    end(cluster, of, by, Outcome::Abort).await
-}
-
-/// Has the partition's leader write a marker that commits the producer's transaction.
-pub async fn commit(
-    cluster: &Connection,
-    of: &TopicPartition,
-    by: &ProducerState,
-) -> Result<(), AdminError> {
-    end(cluster, of, by, Outcome::Commit).await
-}
-
-async fn end(
+/// Has the partition's leader write a marker that aborts or commits the producer's transaction.
+pub async fn end(
     cluster: &Connection,
     of: &TopicPartition,
     by: &ProducerState,

@@ -78,8 +78,6 @@ fn show(acls: &[Acl], format: Format) {
             rows.map(|row| HEAD.map(str::to_lowercase).into_iter().zip(row).collect())
                 .collect::<Vec<Value>>()
         )),
-        Format::Text => {
-            put(table(&HEAD, &rows.map(|row| row.to_vec()).collect::<Vec<_>>()).trim_end())
-        }
+        Format::Text => put(table(&HEAD, rows.map(|row| row.to_vec())).trim_end()),
     }
 }

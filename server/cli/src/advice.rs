@@ -88,11 +88,6 @@ pub(crate) fn another_broker(addr: &Address, broker: i32) -> String {
     )
 }
 
-/// Returns the cluster id, or a text for a missing one.
-pub(crate) fn named(id: &Option<String>) -> String {
-    id.clone().unwrap_or_else(|| "without an id".into())
-}
-
 /// Returns whether only the machine itself can connect to this host.
 fn is_loopback(host: &str) -> bool {
     match host.parse::<std::net::IpAddr>() {

@@ -3,9 +3,9 @@
 
 use std::process::ExitCode;
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use quipu_admin::cluster_view::ClusterView;
-use quipu_admin::health::Health;
+use quipu_admin::health::examine;
 use quipu_base::health::observations::{BrokerView, QuorumView};
 use quipu_protocol::ids::TopicId;
 use quipu_protocol::wire::messages::describe_quorum::ReplicaState;
@@ -19,7 +19,7 @@ use crate::health_output;
 use crate::maintenance::MaintenanceArgs;
 use crate::reassign::ReassignArgs;
 use crate::remote::{Format, Remote, put};
-use crate::table::table;
+use crate::table::{or_dash, table};
 use crate::unregister::{UnregisterArgs, unregister};
 use crate::voters::{self, VoterArgs};
 
@@ -31,9 +31,13 @@ const UNHEALTHY: u8 = 3;
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
     /// Show the brokers, the active controller and the metadata quorum
-    Info(OverviewArgs),
+    Info(Remote),
     /// Find problems with partitions, brokers and voters of the metadata quorum
-    Health(HealthArgs),
+    #[command(
+        after_help = "Exit codes: 0 all is well (notes do not count), 3 something is not, 1 the \
+                      cluster could not be asked or this user may not describe it, 2 wrong flags."
+    )]
+    Health(Remote),
     /// Give a broker a vote in the metadata quorum
     AddVoter(VoterArgs),
     /// Remove a broker's vote in the metadata quorum, for example before the broker leaves for good
@@ -52,58 +56,39 @@ pub(crate) enum ClusterCommand {
     Unregister(UnregisterArgs),
 }
 
-/// Flags of `quipu cluster info`.
-#[derive(Args, Debug)]
-pub(crate) struct OverviewArgs {
-    #[command(flatten)]
-    remote: Remote,
-}
-
-/// Flags of `quipu cluster health`.
-#[derive(Args, Debug)]
-#[command(
-    after_help = "Exit codes: 0 all is well (notes do not count), 3 something is not, 1 the \
-                  cluster could not be asked or this user may not describe it, 2 wrong flags."
-)]
-pub(crate) struct HealthArgs {
-    #[command(flatten)]
-    remote: Remote,
-}
-
 impl ClusterCommand {
     pub(crate) async fn run(self) -> Result<ExitCode, CommandError> {
         match self {
-            ClusterCommand::Info(args) => info(args).await.map(|()| ExitCode::SUCCESS),
-            ClusterCommand::Health(args) => health(args).await,
-            ClusterCommand::AddVoter(args) => voters::add(args).await.map(|()| ExitCode::SUCCESS),
-            ClusterCommand::RemoveVoter(args) => {
-                voters::remove(args).await.map(|()| ExitCode::SUCCESS)
-            }
-            ClusterCommand::Reassign(args) => args.run().await.map(|()| ExitCode::SUCCESS),
-            ClusterCommand::Elect(args) => args.run().await.map(|()| ExitCode::SUCCESS),
-            ClusterCommand::Balance(args) => args.run().await.map(|()| ExitCode::SUCCESS),
-            ClusterCommand::Maintenance(args) => args.run().await.map(|()| ExitCode::SUCCESS),
-            ClusterCommand::Decommission(args) => args.run().await.map(|()| ExitCode::SUCCESS),
-            ClusterCommand::Unregister(args) => unregister(args).await.map(|()| ExitCode::SUCCESS),
+            ClusterCommand::Info(remote) => info(remote).await?,
+            ClusterCommand::Health(remote) => return health(remote).await,
+            ClusterCommand::AddVoter(args) => voters::add(args).await?,
+            ClusterCommand::RemoveVoter(args) => voters::remove(args).await?,
+            ClusterCommand::Reassign(args) => args.run().await?,
+            ClusterCommand::Elect(args) => args.run().await?,
+            ClusterCommand::Balance(args) => args.run().await?,
+            ClusterCommand::Maintenance(args) => args.run().await?,
+            ClusterCommand::Decommission(args) => args.run().await?,
+            ClusterCommand::Unregister(args) => unregister(args).await?,
         }
+        Ok(ExitCode::SUCCESS)
     }
 }
 
-async fn info(args: OverviewArgs) -> Result<(), CommandError> {
-    let cluster = args.remote.reach().await?;
+async fn info(remote: Remote) -> Result<(), CommandError> {
+    let cluster = remote.reach().await?;
 
     let metadata = cluster.metadata(Some(&[])).await?;
     let view = ClusterView::describe(&cluster, &metadata).await;
-    match args.remote.format {
+    match remote.format {
         Format::Json => put(cluster_json(&view)),
         Format::Text => put(cluster_text(&view).trim_end()),
     }
     Ok(())
 }
 
-async fn health(args: HealthArgs) -> Result<ExitCode, CommandError> {
-    let health = Health::examine(&args.remote.reach().await?, &args.remote.bootstrap).await?;
-    match args.remote.format {
+async fn health(remote: Remote) -> Result<ExitCode, CommandError> {
+    let health = examine(&remote.reach().await?, &remote.bootstrap).await?;
+    match remote.format {
         Format::Json => put(health_output::json(&health)),
         Format::Text => health_output::text(&health).into_iter().for_each(put),
     }
@@ -139,14 +124,12 @@ fn cluster_text(view: &ClusterView) -> String {
         vec![b.id.to_string(), b.address(), rack, state.into()]
     };
 
-    let rows: Vec<Vec<String>> = view.brokers.iter().map(row).collect();
-    out += &table(&["BROKER", "ADDRESS", "RACK", "STATE"], &rows);
+    out += &table(&["BROKER", "ADDRESS", "RACK", "STATE"], view.brokers.iter().map(row));
     if let Ok(quorum) = &view.quorum {
         let head = ["NODE", "ROLE", "END", "LAG", "LAST FETCH", "CAUGHT UP", "DIRECTORY"];
-        let rows: Vec<Vec<String>> =
-            quorum.replicas().map(|(role, replica)| quorum_row(quorum, role, replica)).collect();
+        let rows = quorum.replicas().map(|(role, replica)| quorum_row(quorum, role, replica));
         out += "\n";
-        out += &table(&head, &rows);
+        out += &table(&head, rows);
     }
 
     out
@@ -159,16 +142,16 @@ fn quorum_row(quorum: &QuorumView, role: &str, replica: &ReplicaState) -> Vec<St
         None => "-".into(),
     };
 
-    let number = |n: Option<i64>| n.map_or("-".to_string(), |n| n.to_string());
     let (fetched, caught_up) = match role {
         "leader" => ("-".to_string(), "-".to_string()),
         _ => (ago(replica.last_fetch_timestamp), ago(replica.last_caught_up_timestamp)),
     };
     let end = Some(replica.log_end_offset).filter(|end| *end >= 0);
-    let directory = directory(replica).unwrap_or_else(|| "-".into());
+    let directory = or_dash(directory(replica));
     let node = replica.replica_id.to_string();
+    let lag = or_dash(quorum.lag(replica));
 
-    vec![node, role.into(), number(end), number(quorum.lag(replica)), fetched, caught_up, directory]
+    vec![node, role.into(), or_dash(end), lag, fetched, caught_up, directory]
 }
 
 /// Formats a directory id as Kafka's tools do. Returns `None` for an id of zeros.

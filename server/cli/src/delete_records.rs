@@ -74,8 +74,8 @@ impl DeleteRecordsArgs {
         let row = |d: &Deletion| {
             vec![self.topic.clone(), d.partition.to_string(), d.from.to_string(), d.to.to_string()]
         };
-        let rows: Vec<Vec<String>> = deletions.iter().map(row).collect();
-        put(table(&["TOPIC", "PARTITION", "OLD START", "NEW START"], &rows).trim_end());
+        let rows = deletions.iter().map(row);
+        put(table(&["TOPIC", "PARTITION", "OLD START", "NEW START"], rows).trim_end());
 
         if self.dry_run {
             put("nothing was changed: this was a dry run");

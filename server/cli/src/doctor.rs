@@ -11,10 +11,11 @@ use quipu_admin::brokers;
 use quipu_admin::cluster_view::ClusterView;
 use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
-use quipu_admin::health::Health;
+use quipu_admin::health;
 use quipu_admin::production::{self, Finding, Level, Remedy};
 use quipu_base::health::code::Code;
 use quipu_base::health::finding::UNREACHABLE;
+use quipu_base::health::verdict::Health;
 use quipu_base::text::{counted, host_and_port};
 use quipu_client::{Address, ClientSettings, Target};
 use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
@@ -56,6 +57,9 @@ struct Examination {
     bad: usize,
 }
 
+/// The name of a check that has failed, and its text.
+type FailedCheck = (&'static str, String);
+
 /// The number of round trips measured for each address. The median is shown.
 const PINGS: usize = 5;
 
@@ -78,15 +82,17 @@ impl DoctorArgs {
         for addr in &self.remote.bootstrap {
             exam.headline(&format!("bootstrap server {addr}"));
             if let Some(metadata) = exam.visit(addr, None).await {
-                exam.same_cluster(addr, &metadata, seen.as_ref().map(|(_, m)| m));
-                seen.get_or_insert((addr.clone(), metadata));
+                match &seen {
+                    Some((_, first)) => exam.same_cluster(addr, &metadata, first),
+                    None => seen = Some((addr.clone(), metadata)),
+                }
             }
         }
 
         if let Some((from, metadata)) = seen {
             let cluster = self.remote.open();
             let (metadata, view) = ClusterView::settled(&cluster, metadata).await;
-            let health = Health::of_view(&cluster, &view, &metadata).await?;
+            let health = health::of_view(&cluster, &view, &metadata).await?;
             exam.cluster(&metadata, &view, health);
             for broker in metadata.brokers.iter().filter(|broker| !view.is_down(broker.node_id)) {
                 exam.broker(&cluster, &from, broker, &metadata).await;
@@ -125,34 +131,38 @@ impl Examination {
         self.findings.push(json!({"check": check, "status": name, "text": text}));
     }
 
-    /// Resolves an address, connects to it and sends requests. Returns its metadata response, if it
-    /// gets that far. `broker` is the broker that advertises the address.
+    /// Checks an address. Returns its metadata response, if it gets that far. `broker` is the
+    /// broker that advertises the address.
     async fn visit(&mut self, addr: &Address, broker: Option<i32>) -> Option<MetadataResponse> {
-        match resolve(addr).await {
-            Ok(found) if found == addr.host || addr.host.parse::<std::net::IpAddr>().is_ok() => {}
-            Ok(found) => self.note(Status::Good, "resolve", format!("{} is {found}", addr.host)),
-            Err(why) => {
-                self.note(Status::Bad, "resolve", advice::unresolved(addr, broker, &why));
-                return None;
-            }
+        let outcome = self.connect(addr, broker).await;
+        outcome.map_err(|(check, text)| self.note(Status::Bad, check, text)).ok()
+    }
+
+    /// Resolves an address, connects to it and sends requests.
+    async fn connect(
+        &mut self,
+        addr: &Address,
+        broker: Option<i32>,
+    ) -> Result<MetadataResponse, FailedCheck> {
+        let found = resolve(addr)
+            .await
+            .map_err(|why| ("resolve", advice::unresolved(addr, broker, why)))?;
+        if found != addr.host && addr.host.parse::<std::net::IpAddr>().is_err() {
+            self.note(Status::Good, "resolve", format!("{} is {found}", addr.host));
         }
 
-        match dial(addr, self.remote.timeout.min(Duration::from_secs(5))).await {
-            Ok(took) => self.note(
-                Status::Good,
-                "connect",
-                format!("{addr} accepts connections ({})", ms(took)),
-            ),
-            Err(why) => {
-                self.note(Status::Bad, "connect", advice::unreachable(addr, broker, &why));
-                return None;
-            }
-        }
+        let dialed = dial(addr, self.remote.timeout.min(Duration::from_secs(5))).await;
+        let took = dialed.map_err(|why| ("connect", advice::unreachable(addr, broker, why)))?;
+        self.note(Status::Good, "connect", format!("{addr} accepts connections ({})", ms(took)));
 
         self.talk(addr, broker).await
     }
 
-    async fn talk(&mut self, addr: &Address, broker: Option<i32>) -> Option<MetadataResponse> {
+    async fn talk(
+        &mut self,
+        addr: &Address,
+        broker: Option<i32>,
+    ) -> Result<MetadataResponse, FailedCheck> {
         let usual = ClientSettings::new(vec![addr.clone()]);
         let settings =
             ClientSettings { client_id: "quipu-doctor".into(), auto_create_topics: false, ..usual };
@@ -161,25 +171,13 @@ impl Examination {
 
         // ApiVersions costs a broker almost nothing.
         let ping = || brokers::api_versions(&cluster, Target::Any, "quipu-doctor");
-        let versions = match ping().await {
-            Ok(versions) => versions,
-            Err(why @ AdminError::NotServing { .. }) => {
-                self.note(Status::Bad, "protocol", why.to_string());
-                return None;
-            }
-            Err(why) if why.is_login_refused() => {
-                self.note(Status::Bad, "login", why.to_string());
-                return None;
-            }
-            Err(why) => {
-                self.note(Status::Bad, "protocol", advice::mute(addr, broker, &why));
-                return None;
-            }
-        };
+        let versions = ping().await.map_err(|why| match why {
+            AdminError::NotServing { .. } => ("protocol", why.to_string()),
+            _ if why.is_login_refused() => ("login", why.to_string()),
+            _ => ("protocol", advice::mute(addr, broker, why)),
+        })?;
         if versions.error_code.is_err() {
-            let why = versions.error_code.to_string();
-            self.note(Status::Bad, "protocol", advice::mute(addr, broker, &why));
-            return None;
+            return Err(("protocol", advice::mute(addr, broker, versions.error_code)));
         }
 
         let mut trips = Vec::new();
@@ -198,34 +196,17 @@ impl Examination {
             format!("it speaks Kafka's protocol: {count} APIs, round trip {trip}"),
         );
 
-        match cluster.metadata(None).await {
-            Ok(metadata) => Some(metadata),
-            Err(why) => {
-                self.note(
-                    Status::Bad,
-                    "metadata",
-                    format!("it does not answer a metadata request: {why}"),
-                );
-                None
-            }
-        }
+        let unanswered =
+            |why| ("metadata", format!("it does not answer a metadata request: {why}"));
+        cluster.metadata(None).await.map_err(unanswered)
     }
 
     /// Checks that two addresses that a client may use belong to the same cluster.
-    fn same_cluster(
-        &mut self,
-        addr: &Address,
-        new: &MetadataResponse,
-        first: Option<&MetadataResponse>,
-    ) {
-        match (first.map(|m| &m.cluster_id), &new.cluster_id) {
-            (None, _) => {}
-            (Some(first), id) if first == id => {}
-            (Some(first), id) => {
-                let first = advice::named(first);
-                let id = advice::named(id);
-                self.note(Status::Bad, "cluster", advice::another_cluster(addr, &first, &id));
-            }
+    fn same_cluster(&mut self, addr: &Address, new: &MetadataResponse, first: &MetadataResponse) {
+        if new.cluster_id != first.cluster_id {
+            let [first, id] =
+                [first, new].map(|it| it.cluster_id.as_deref().unwrap_or("without an id"));
+            self.note(Status::Bad, "cluster", advice::another_cluster(addr, first, id));
         }
     }
 
@@ -326,7 +307,7 @@ impl Examination {
             self.note(Status::Good, "advertised", "the same address as above");
         } else {
             let Some(metadata) = self.visit(&addr, Some(id)).await else { return };
-            self.same_cluster(&addr, &metadata, Some(cluster));
+            self.same_cluster(&addr, &metadata, cluster);
         }
 
         if is_another_broker(connection, &addr, id).await {
@@ -385,18 +366,14 @@ async fn resolve(addr: &Address) -> io::Result<String> {
     let found = tokio::task::spawn_blocking(move || {
         quipu_transport::names::addresses_of(&wanted.host, wanted.port)
     })
-    .await;
-
-    match found {
-        Ok(Ok(all)) if !all.is_empty() => {
-            let mut shown: Vec<String> = all.iter().map(|a| a.ip().to_string()).collect();
-            shown.dedup();
-            Ok(shown.join(", "))
-        }
-        Ok(Ok(_)) => Err(io::Error::other("the name has no address")),
-        Ok(Err(error)) => Err(error),
-        Err(failed) => Err(io::Error::other(failed)),
+    .await??;
+    if found.is_empty() {
+        return Err(io::Error::other("the name has no address"));
     }
+
+    let mut shown: Vec<String> = found.iter().map(|a| a.ip().to_string()).collect();
+    shown.dedup();
+    Ok(shown.join(", "))
 }
 
 fn ms(time: Duration) -> String {

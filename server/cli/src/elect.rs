@@ -3,10 +3,10 @@
 use clap::{ArgGroup, Args};
 use quipu_admin::elections::{self, ElectionType};
 use quipu_base::text::named;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::error::CommandError;
-use crate::remote::{Format, Remote, put};
+use crate::remote::{Format, Remote, partitions_json, put};
 
 /// Flags of `quipu cluster elect`.
 #[derive(Args, Debug)]
@@ -49,15 +49,7 @@ impl ElectArgs {
 
     fn print(&self, elected: &[(String, i32)]) {
         match self.remote.format {
-            Format::Json => {
-                let one = |(topic, partition): &(String, i32)| {
-                    json!({
-                        "topic": topic,
-                        "partition": partition,
-                    })
-                };
-                put(json!({"elected": elected.iter().map(one).collect::<Vec<Value>>()}));
-            }
+            Format::Json => put(json!({"elected": partitions_json(elected)})),
             Format::Text if elected.is_empty() => put("no partition got a new leader"),
             Format::Text => put(format!("new leaders: {}", named(elected))),
         }

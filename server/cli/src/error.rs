@@ -5,7 +5,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use quipu_admin::error::{AdminError, BrokerError, QuorumError};
+use quipu_admin::error::{AdminError, QuorumError};
 use quipu_admin::moment::TimeError;
 use quipu_base::security::acl::{Operation, ResourceType};
 use quipu_base::text::counted;
@@ -276,8 +276,6 @@ pub enum CommandError {
     Output(io::Error),
     #[error(transparent)]
     Admin(#[from] AdminError),
-    #[error(transparent)]
-    Refused(#[from] BrokerError),
     #[error(transparent)]
     Quorum(#[from] QuorumError),
     #[error(transparent)]

@@ -23,7 +23,7 @@ use crate::visibility::note_hidden;
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
     /// Show all groups
-    List(ListArgs),
+    List(Remote),
     /// Show members, committed offsets and lag of a group
     Describe(OneArgs),
     /// Delete groups without members, and their offsets
@@ -32,13 +32,6 @@ pub(crate) enum GroupCommand {
     ResetOffsets(ResetArgs),
     /// Show or change the configs of a group
     Config(GroupConfigArgs),
-}
-
-/// Flags of `quipu group list`.
-#[derive(Args, Debug)]
-pub(crate) struct ListArgs {
-    #[command(flatten)]
-    remote: Remote,
 }
 
 /// Flags of `quipu group describe`.
@@ -69,7 +62,7 @@ pub(crate) struct ManyArgs {
 impl GroupCommand {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         match self {
-            GroupCommand::List(args) => list(args).await,
+            GroupCommand::List(remote) => list(remote).await,
             GroupCommand::Describe(args) => describe(args).await,
             GroupCommand::Delete(args) => delete(args).await,
             GroupCommand::ResetOffsets(args) => args.run().await,
@@ -78,14 +71,14 @@ impl GroupCommand {
     }
 }
 
-async fn list(args: ListArgs) -> Result<(), CommandError> {
-    let cluster = args.remote.reach().await?;
+async fn list(remote: Remote) -> Result<(), CommandError> {
+    let cluster = remote.reach().await?;
     let Partial { values: groups, failures } = groups::list(&cluster).await?;
     if groups.is_empty() {
         note_hidden(&cluster, "groups").await;
     }
 
-    match args.remote.format {
+    match remote.format {
         Format::Json => {
             let one = |g: &ListedGroup| {
                 json!({
@@ -108,8 +101,7 @@ async fn list(args: ListArgs) -> Result<(), CommandError> {
                 ]
             };
 
-            let rows: Vec<Vec<String>> = groups.iter().map(row).collect();
-            put(table(&["GROUP", "STATE", "TYPE", "PROTOCOL"], &rows).trim_end());
+            put(table(&["GROUP", "STATE", "TYPE", "PROTOCOL"], groups.iter().map(row)).trim_end());
         }
     }
 

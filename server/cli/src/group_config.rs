@@ -59,8 +59,7 @@ impl GroupConfigArgs {
             let source = if is_set(config) { "group" } else { "default" };
             vec![config.name.clone(), config.value.clone().unwrap_or_default(), source.into()]
         };
-        let rows: Vec<Vec<String>> = configs.iter().map(row).collect();
-        put(table(&["CONFIG", "VALUE", "SOURCE"], &rows).trim_end());
+        put(table(&["CONFIG", "VALUE", "SOURCE"], configs.iter().map(row)).trim_end());
     }
 
     fn print_changes(&self, deleted: &[String]) {

@@ -5,40 +5,36 @@ use quipu_client::TopicPartition;
 use quipu_protocol::wire::messages::describe_groups::DescribedGroupMember;
 use serde_json::{Value, json};
 
-use crate::table::{printable, table};
+use crate::table::{or_dash, printable, table};
 
 /// Formats the state for users.
 pub(crate) fn text(view: &GroupView) -> String {
     let group = &view.group;
     let protocol =
         if group.protocol_data.is_empty() { "-".into() } else { printable(&group.protocol_data) };
-    let number = |n: Option<i64>| n.map_or("-".to_string(), |n| n.to_string());
     let mut out = format!(
         "group {}  state {}  members {}  assignor {protocol}  total lag {}\n",
         printable(&group.group_id),
         group.group_state,
         group.members.len(),
-        number(view.total_lag())
+        or_dash(view.total_lag())
     );
 
     let row = |of: &TopicPartition| {
         let reader = view.reader(of);
-        let said = |text: fn(&DescribedGroupMember) -> &String| {
-            reader.map_or("-".into(), |m| text(m).clone())
-        };
         vec![
             of.topic.to_string(),
             of.partition.to_string(),
-            number(view.committed.get(of).copied()),
-            number(view.end(of)),
-            number(view.lag(of)),
-            said(|m| &m.member_id),
-            said(|m| &m.client_host),
+            or_dash(view.committed.get(of)),
+            or_dash(view.end(of)),
+            or_dash(view.lag(of)),
+            or_dash(reader.map(|m| &m.member_id)),
+            or_dash(reader.map(|m| &m.client_host)),
         ]
     };
 
-    let rows: Vec<Vec<String>> = view.partitions().into_iter().map(row).collect();
-    out += &table(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"], &rows);
+    let rows = view.partitions().into_iter().map(row);
+    out += &table(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"], rows);
     for member in view.idle_members() {
         out.push_str(&format!(
             "member {} at {} reads nothing\n",

@@ -5,6 +5,8 @@ use quipu_base::health::verdict::{Health, describe_effects};
 use quipu_base::text::duration;
 use serde_json::{Value, json};
 
+use crate::remote::partitions_json;
+
 /// Returns the lines for people: each problem with its effects, the notes, and the verdict.
 pub(crate) fn text(health: &Health) -> Vec<String> {
     let mut lines = Vec::new();
@@ -47,13 +49,10 @@ pub(crate) fn json(health: &Health) -> Value {
 }
 
 fn finding(found: &Finding) -> Value {
-    let partitions = found.partitions.iter();
-    let partitions = partitions.map(|(topic, index)| json!({"topic": topic, "partition": index}));
-
     json!({
         "kind": found.kind,
         "severity": if found.bad { found.code.severity().name() } else { "note" },
-        "partitions": partitions.collect::<Value>(),
+        "partitions": partitions_json(&found.partitions),
         "nodes": found.nodes,
         "text": found.text,
         "remedy": found.code.remedy(),

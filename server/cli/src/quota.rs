@@ -111,9 +111,8 @@ async fn list(remote: &Remote) -> Result<(), CommandError> {
             })
             .collect::<Value>());
     } else {
-        let rows: Vec<_> =
-            all.map(|(of, v)| vec![of.to_string(), v.key.clone(), v.value.to_string()]).collect();
-        put(table(&["FOR", "QUOTA", "VALUE"], &rows).trim_end());
+        let rows = all.map(|(of, v)| vec![of.to_string(), v.key.clone(), v.value.to_string()]);
+        put(table(&["FOR", "QUOTA", "VALUE"], rows).trim_end());
     }
 
     Ok(())

@@ -20,10 +20,10 @@ use quipu_admin::reassignments::{self, Goal, PartitionFilter, assignments};
 use quipu_base::balancer::command::BalancerCommand;
 use quipu_base::config::balancer::BalancerMode;
 use quipu_base::text::named;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::error::CommandError;
-use crate::remote::{Format, Remote, put};
+use crate::remote::{Format, Remote, partitions_json, put};
 use crate::visibility::note_hidden;
 use crate::warning::tell;
 
@@ -243,15 +243,7 @@ impl ReassignArgs {
 
     fn print_cancelled(&self, names: &[Partition]) {
         match self.remote.format {
-            Format::Json => {
-                let one = |(topic, partition): &Partition| {
-                    json!({
-                        "topic": topic,
-                        "partition": partition,
-                    })
-                };
-                put(json!({"cancelled": names.iter().map(one).collect::<Vec<Value>>()}));
-            }
+            Format::Json => put(json!({"cancelled": partitions_json(names)})),
             Format::Text if names.is_empty() => put("nothing is being reassigned"),
             Format::Text => put(format!("cancelled: {}", named(names))),
         }

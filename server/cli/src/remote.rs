@@ -14,6 +14,7 @@ use quipu_client::{Address, ClientSettings, Event, Target};
 use quipu_registry_client::requests::RegistryClient;
 use quipu_transport::client::{ConnectError, Events, dial};
 use quipu_transport::security::Security;
+use serde_json::{Value, json};
 
 use crate::arguments::seconds;
 use crate::client_file::ClientFile;
@@ -191,6 +192,11 @@ pub fn put(line: impl Display) {
         eprintln!("error: {why}");
         std::process::exit(1);
     }
+}
+
+/// Formats partitions for programs.
+pub(crate) fn partitions_json(partitions: &[(String, i32)]) -> Value {
+    partitions.iter().map(|(topic, index)| json!({"topic": topic, "partition": index})).collect()
 }
 
 /// Returns why standard output could not be written. `None` if its reader has closed it, as

@@ -15,7 +15,7 @@ use crate::moment;
 use crate::names::GroupName;
 use crate::positions_file::{self, Wanted, to};
 use crate::remote::{Format, Remote, put};
-use crate::table::table;
+use crate::table::{or_dash, table};
 use crate::warning::warn;
 
 /// Flags of `quipu group reset-offsets`.
@@ -109,15 +109,10 @@ impl ResetArgs {
                 }));
             }
             Format::Text => {
-                let from = |m: &OffsetChange| m.from.map_or("-".to_string(), |f| f.to_string());
                 let row = |m: &OffsetChange| {
-                    vec![topic.to_owned(), m.partition.to_string(), from(m), m.to.to_string()]
+                    vec![topic.into(), m.partition.to_string(), or_dash(m.from), m.to.to_string()]
                 };
-                put(table(
-                    &["TOPIC", "PARTITION", "FROM", "TO"],
-                    &moves.iter().map(row).collect::<Vec<_>>(),
-                )
-                .trim_end());
+                put(table(&["TOPIC", "PARTITION", "FROM", "TO"], moves.iter().map(row)).trim_end());
 
                 if self.dry_run {
                     put("nothing was changed: this was a dry run");

@@ -2,7 +2,6 @@
 //! standard output.
 
 use std::collections::BTreeSet;
-use std::hash::BuildHasher;
 use std::io::Write;
 use std::time::Duration;
 
@@ -16,6 +15,7 @@ use quipu_protocol::ids::TopicId;
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::{ErrorCode, Request};
 
+use crate::entropy::entropy;
 use crate::error::CommandError;
 use crate::output_format::OutputFormat;
 use crate::remote::unwritten;
@@ -83,9 +83,7 @@ impl Worker {
             }
         }
 
-        let [high, low] =
-            [0, 1].map(|half| u128::from(std::hash::RandomState::new().hash_one(half)));
-        let id = TopicId((high << 64 | low).to_be_bytes()).to_string();
+        let id = TopicId(entropy()?).to_string();
         let mut member = ShareConsumer::new(self.group.clone(), id, vec![self.topic.clone()]);
         let ended = self.work(&mut member, decoding).await;
 

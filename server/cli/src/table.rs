@@ -1,27 +1,50 @@
 //! Text for a terminal: tables, lists, and the escaping of control characters.
 
-/// Formats rows below a header, with two spaces between columns and no spaces at the end of a line.
-pub fn table(head: &[&str], rows: &[Vec<String>]) -> String {
-    let rows = &printable_rows(rows);
-    let cell = |row: &[String], i: usize| row.get(i).map_or(0, |c| c.chars().count());
-    let widths: Vec<usize> = head
-        .iter()
-        .enumerate()
-        .map(|(i, h)| rows.iter().map(|r| cell(r, i)).max().unwrap_or(0).max(h.len()))
-        .collect();
+/// The width of a column.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Width {
+    /// Longer cells push the rest of their row to the right.
+    Fixed(usize),
+    /// The column grows with its widest cell.
+    AtLeast(usize),
+}
 
-    let head: Vec<String> = head.iter().map(|h| h.to_string()).collect();
-    let mut out = String::new();
-    for row in std::iter::once(&head).chain(rows) {
-        let mut line = String::new();
-        for (cell, width) in row.iter().zip(&widths) {
-            line.push_str(&format!("{cell:width$}  "));
+/// Returns the header and the rows, with padded cells.
+pub(crate) fn padded(
+    columns: &[(&str, Width)],
+    rows: &[Vec<String>],
+    separator: &str,
+) -> Vec<String> {
+    let escaped = |row: &Vec<String>| row.iter().map(|cell| printable(cell)).collect();
+    let rows: &[Vec<String>] = &Vec::from_iter(rows.iter().map(escaped));
+    let width = |(i, (head, width)): (usize, &(&str, Width))| match *width {
+        Width::Fixed(width) => width,
+        Width::AtLeast(least) => {
+            rows.iter().map(|row| row[i].chars().count()).fold(least.max(head.len()), usize::max)
         }
-        out.push_str(line.trim_end());
-        out.push('\n');
-    }
+    };
 
-    out
+    let widths: Vec<usize> = columns.iter().enumerate().map(width).collect();
+    let line = |row: &Vec<String>| {
+        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
+        cells.collect::<Vec<_>>().join(separator)
+    };
+    let head = columns.iter().map(|(head, _)| head.to_string()).collect();
+
+    std::iter::once(&head).chain(rows).map(line).collect()
+}
+
+/// Formats rows below a header, with two spaces between columns and no spaces at the end of a line.
+pub fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
+    let columns = Vec::from_iter(head.iter().map(|name| (*name, Width::AtLeast(0))));
+    let lines = padded(&columns, &Vec::from_iter(rows), "  ");
+
+    lines.iter().map(|line| line.trim_end().to_owned() + "\n").collect()
+}
+
+/// Formats a cell that may be unknown.
+pub(crate) fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or("-".into(), |value| value.to_string())
 }
 
 /// Escapes only what a terminal would act on, so that a name can be copied into another command.
@@ -35,10 +58,6 @@ pub fn printable(name: &str) -> String {
 /// it.
 fn is_acted_on(character: char) -> bool {
     character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-}
-
-pub(crate) fn printable_rows(rows: &[Vec<String>]) -> Vec<Vec<String>> {
-    rows.iter().map(|row| row.iter().map(|cell| printable(cell)).collect()).collect()
 }
 
 /// Escapes the control characters of a whole output, except for line breaks and tabs. JSON keeps
@@ -63,6 +82,6 @@ mod tests {
     #[test]
     fn columns_fit_their_widest_cell() {
         let rows = vec![vec!["a".to_string(), "1".into()], vec!["longer".into(), "2".into()]];
-        assert_eq!(table(&["NAME", "N"], &rows), "NAME    N\na       1\nlonger  2\n");
+        assert_eq!(table(&["NAME", "N"], rows), "NAME    N\na       1\nlonger  2\n");
     }
 }

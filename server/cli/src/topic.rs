@@ -242,7 +242,7 @@ async fn show_all(args: ListArgs) -> Result<(), CommandError> {
 
             let mut head = vec!["TOPIC", "PARTITIONS", "REPLICAS"];
             head.extend(args.sizes.then_some("SIZE"));
-            put(table(&head, &topics.iter().map(row).collect::<Vec<_>>()).trim_end());
+            put(table(&head, topics.iter().map(row)).trim_end());
         }
     }
 

@@ -80,7 +80,7 @@ pub(crate) fn text(description: &TopicDescription, sizes: &PartitionSizes) -> St
     for (name, value) in configs {
         out.push_str(&format!("  {}={}\n", printable(name), printable(shown(value))));
     }
-    out + &table(&head, &rows)
+    out + &table(&head, rows)
 }
 
 /// Formats a topic for programs.

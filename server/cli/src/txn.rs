@@ -116,8 +116,8 @@ async fn list(args: ListArgs) -> Result<(), CommandError> {
                 ]
             };
 
-            let rows: Vec<Vec<String>> = found.iter().map(row).collect();
-            put(table(&["TRANSACTIONAL ID", "STATE", "PRODUCER", "COORDINATOR"], &rows).trim_end());
+            let rows = found.iter().map(row);
+            put(table(&["TRANSACTIONAL ID", "STATE", "PRODUCER", "COORDINATOR"], rows).trim_end());
         }
     }
 
@@ -154,7 +154,7 @@ fn text(state: &TransactionState) -> String {
         .map(|(topic, number)| vec![topic.to_string(), number.to_string()])
         .collect();
     let partitions =
-        if rows.is_empty() { String::new() } else { table(&["TOPIC", "PARTITION"], &rows) };
+        if rows.is_empty() { String::new() } else { table(&["TOPIC", "PARTITION"], rows) };
 
     head + &began + &partitions
 }

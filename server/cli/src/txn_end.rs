@@ -2,8 +2,9 @@
 //! will end it (KIP-664).
 
 use clap::Args;
-use quipu_admin::transaction_abort::{abort, check_hanging, commit, find_open};
+use quipu_admin::transaction_abort::{check_hanging, end, find_open};
 use quipu_client::TopicPartition;
+use quipu_protocol::record::control::Outcome;
 use quipu_protocol::wire::messages::describe_producers::ProducerState;
 use serde_json::json;
 
@@ -58,40 +59,39 @@ struct Transaction {
 
 impl AbortArgs {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let cluster = self.remote.reach().await?;
-        let of = self.transaction.partition();
-        let producer = find_open(&cluster, &of, self.transaction.start_offset).await?;
-
-        if !self.force {
-            check_hanging(&cluster, &of, &producer).await?;
-        }
-
-        abort(&cluster, &of, &producer).await?;
-        report(self.remote.format, "aborted", &of, &producer);
-        Ok(())
+        self.transaction.end(&self.remote, Outcome::Abort, self.force).await
     }
 }
 
 impl CommitArgs {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let cluster = self.remote.reach().await?;
-        let of = self.transaction.partition();
-        let producer = find_open(&cluster, &of, self.transaction.start_offset).await?;
-
-        check_hanging(&cluster, &of, &producer).await?;
-        commit(&cluster, &of, &producer).await?;
-        report(self.remote.format, "committed", &of, &producer);
-        Ok(())
+        self.transaction.end(&self.remote, Outcome::Commit, false).await
     }
 }
 
 impl Transaction {
-    fn partition(&self) -> TopicPartition {
-        TopicPartition::new(self.topic.as_str(), self.partition)
+    async fn end(
+        &self,
+        remote: &Remote,
+        outcome: Outcome,
+        is_forced: bool,
+    ) -> Result<(), CommandError> {
+        let cluster = remote.reach().await?;
+        let of = TopicPartition::new(self.topic.as_str(), self.partition);
+        let producer = find_open(&cluster, &of, self.start_offset).await?;
+
+        if !is_forced {
+            check_hanging(&cluster, &of, &producer).await?;
+        }
+        end(&cluster, &of, &producer, outcome).await?;
+
+        report(remote.format, outcome, &of, &producer);
+        Ok(())
     }
 }
 
-fn report(format: Format, verb: &str, of: &TopicPartition, producer: &ProducerState) {
+fn report(format: Format, outcome: Outcome, of: &TopicPartition, producer: &ProducerState) {
+    let verb = if outcome == Outcome::Abort { "aborted" } else { "committed" };
     let offset = producer.current_txn_start_offset;
     let id = producer.producer_id;
     let epoch = producer.producer_epoch;

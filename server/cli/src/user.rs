@@ -95,12 +95,10 @@ async fn list(remote: &Remote) -> Result<(), CommandError> {
             })
             .collect::<Value>());
     } else {
-        let rows: Vec<_> = all
-            .map(|UserCredential { user, scram, iterations }| {
-                vec![printable(&user), scram.name().into(), iterations.to_string()]
-            })
-            .collect();
-        put(table(&["USER", "MECHANISM", "ITERATIONS"], &rows).trim_end());
+        let rows = all.map(|UserCredential { user, scram, iterations }| {
+            vec![printable(&user), scram.name().into(), iterations.to_string()]
+        });
+        put(table(&["USER", "MECHANISM", "ITERATIONS"], rows).trim_end());
     }
 
     Ok(())

@@ -97,7 +97,7 @@ fn found(view: &ClusterView, of: MetadataResponsePartition, min_insync: i32) -> 
     let broker = |id| MetadataResponseBroker { node_id: id, ..Default::default() };
     let brokers = view.brokers.iter().filter(|b| !b.fenced).map(|b| broker(b.id)).collect();
     let metadata = MetadataResponse { topics: vec![topic], brokers, ..Default::default() };
-    Health::of(view, &metadata, &requiring("t", min_insync))
+    Health::of(&view.observations(), &metadata, &requiring("t", min_insync))
 }
 
 fn requiring(topic: &str, min_insync: i32) -> Expectations {
@@ -198,7 +198,11 @@ fn planned_move_to_a_running_broker_is_a_note() {
         };
         let metadata = MetadataResponse { topics: vec![topic], ..Default::default() };
         let adding = [(("t".to_string(), 0), vec![3])].into();
-        kinds(&Health::of(view, &metadata, &Expectations { adding, ..requiring("t", 1) }))
+        kinds(&Health::of(
+            &view.observations(),
+            &metadata,
+            &Expectations { adding, ..requiring("t", 1) },
+        ))
     };
 
     assert_eq!(during_move(&well(), &[1, 2]), [("reassigning", false, vec![3])]);
@@ -222,7 +226,7 @@ fn internal_topic_needs_no_more_replicas_than_there_are_brokers() {
         let brokers = vec![MetadataResponseBroker { node_id: 1, ..Default::default() }];
         let metadata = MetadataResponse { topics: vec![topic], brokers, ..Default::default() };
 
-        let health = Health::of(view, &metadata, &requiring(name, 2));
+        let health = Health::of(&view.observations(), &metadata, &requiring(name, 2));
         health.findings.iter().any(|finding| finding.kind == "under_min_isr")
     };
 
@@ -244,7 +248,7 @@ fn partitions_with_the_same_problem_are_grouped() {
     let partitions = faults.into_iter().map(partition).collect();
     let topic = MetadataResponseTopic { name: Some("t".into()), partitions, ..Default::default() };
     let metadata = MetadataResponse { topics: vec![topic], ..Default::default() };
-    let health = Health::of(&well(), &metadata, &Expectations::default());
+    let health = Health::of(&well().observations(), &metadata, &Expectations::default());
     let found: Vec<_> = health.findings.iter().filter(|it| it.bad).collect();
     let lacks =
         |who, isr| format!("under-replicated; not in sync: {who}; in sync: {isr}; replicas: 1,2,3");
@@ -424,7 +428,7 @@ fn topic_error_is_a_problem() {
     let error_code = ErrorCode::LEADER_NOT_AVAILABLE;
     let topic = MetadataResponseTopic { error_code, name: Some("t".into()), ..Default::default() };
     let metadata = MetadataResponse { topics: vec![topic], ..Default::default() };
-    let health = Health::of(&well(), &metadata, &Expectations::default());
+    let health = Health::of(&well().observations(), &metadata, &Expectations::default());
     assert_eq!(kinds(&health), [("topic_error", true, vec![])]);
     assert!(
         health.findings[0].text.contains("LEADER_NOT_AVAILABLE"),

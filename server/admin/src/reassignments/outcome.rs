@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quipu_base::health::finding::partitions;
 use quipu_client::metadata_of;
 use quipu_protocol::wire::Response;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
@@ -69,12 +70,9 @@ async fn metadata_of_all(cluster: &Connection) -> Result<Vec<View>, AdminError> 
 fn view_of(metadata: &MetadataResponse) -> View {
     let mut view = View::new();
 
-    for topic in &metadata.topics {
-        let Some(name) = &topic.name else { continue };
-        for partition in &topic.partitions {
-            let replicas = partition.replica_nodes.iter().copied().collect();
-            view.insert((name.clone(), partition.partition_index), replicas);
-        }
+    for (topic, partition) in partitions(metadata) {
+        let replicas = partition.replica_nodes.iter().copied().collect();
+        view.insert((topic.to_owned(), partition.partition_index), replicas);
     }
     view
 }

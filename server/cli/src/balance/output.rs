@@ -19,16 +19,17 @@ pub(super) fn text(status: &BalancerStatus, progress: Progress, listed: usize) -
     let head = ["BROKER", "RACK", "REPLICAS", "PREFERRED", "SIZE", "DISK", "STATE"];
     if status.plan_age_ms.is_some() {
         out += "\n";
-        out += &table(&head, &status.brokers.iter().map(broker_row).collect::<Vec<_>>());
+        out += &table(&head, status.brokers.iter().map(broker_row));
     }
 
     let rows: Vec<Vec<String>> = status.moves.iter().take(listed).map(move_row).collect();
-    if !rows.is_empty() {
+    let shown = rows.len();
+    if shown > 0 {
         out += "\n";
-        out += &table(&["TOPIC", "PARTITION", "FROM", "TO", "COPIES", "STATE", "REASON"], &rows);
+        out += &table(&["TOPIC", "PARTITION", "FROM", "TO", "COPIES", "STATE", "REASON"], rows);
     }
-    if let more @ 1.. = status.remaining.moves.saturating_sub(rows.len()) {
-        let hint = if rows.len() < status.moves.len() { "; --dry-run lists them" } else { "" };
+    if let more @ 1.. = status.remaining.moves.saturating_sub(shown) {
+        let hint = if shown < status.moves.len() { "; --dry-run lists them" } else { "" };
         out += &format!("and {more} more{hint}\n");
     }
 

@@ -52,9 +52,8 @@ impl Report {
     ) -> Result<(), CommandError> {
         for partition in self.partitions.keys() {
             let leader = Target::Leader(TopicPartition::new(topic, *partition));
-            let none: Vec<String> = Vec::new();
             let _: MetadataResponse =
-                cluster.send(leader, quipu_client::metadata_of(Some(&none))).await?;
+                cluster.send(leader, quipu_client::metadata_of(Some(&[]))).await?;
         }
         Ok(())
     }

@@ -39,10 +39,7 @@ pub(super) fn plan_text(moves: &[DirMove]) -> String {
         vec![topic.clone(), partition.to_string(), broker.to_string(), from, to.clone()]
     };
 
-    table(
-        &["TOPIC", "PARTITION", "BROKER", "FROM", "TO"],
-        &moves.iter().map(row).collect::<Vec<_>>(),
-    )
+    table(&["TOPIC", "PARTITION", "BROKER", "FROM", "TO"], moves.iter().map(row))
 }
 
 pub(super) fn plan_json(moves: &[DirMove]) -> Value {
@@ -66,8 +63,8 @@ pub(super) fn list_text(dirs: &BrokerDirs) -> String {
         ]
     };
 
-    let rows: Vec<Vec<String>> = dirs.replicas.iter().map(row).collect();
-    table(&["TOPIC", "PARTITION", "DIRECTORY", "BYTES", "MOVING TO", "COPIED"], &rows)
+    let rows = dirs.replicas.iter().map(row);
+    table(&["TOPIC", "PARTITION", "DIRECTORY", "BYTES", "MOVING TO", "COPIED"], rows)
 }
 
 pub(super) fn list_json(dirs: &BrokerDirs) -> Value {

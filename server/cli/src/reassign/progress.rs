@@ -53,7 +53,7 @@ pub(super) fn share(copied: Option<(i64, i64)>) -> String {
 /// Formats planned moves as a table.
 pub(crate) fn plan(moves: &[Move]) -> String {
     let row = |m: &Move| vec![m.topic.clone(), m.partition.to_string(), list(&m.from), list(&m.to)];
-    table(&["TOPIC", "PARTITION", "FROM", "TO"], &moves.iter().map(row).collect::<Vec<_>>())
+    table(&["TOPIC", "PARTITION", "FROM", "TO"], moves.iter().map(row))
 }
 
 /// Formats planned moves as kafka-reassign-partitions reads them, with one more field.
@@ -92,8 +92,8 @@ pub(super) fn text(ongoing: &BTreeMap<Partition, Reassignment>) -> String {
         ]
     };
 
-    let rows: Vec<Vec<String>> = ongoing.iter().map(row).collect();
-    table(&["TOPIC", "PARTITION", "REPLICAS", "ADDING", "REMOVING", "COPIED"], &rows)
+    let rows = ongoing.iter().map(row);
+    table(&["TOPIC", "PARTITION", "REPLICAS", "ADDING", "REMOVING", "COPIED"], rows)
 }
 
 /// Formats the reassignments for programs.

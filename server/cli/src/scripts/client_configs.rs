@@ -8,6 +8,7 @@ use quipu_base::security::scram::{ITERATIONS, Scram};
 use super::error::ScriptError;
 use crate::error::CommandError;
 use crate::remote::put;
+use crate::scripts::console_consumer::formatter::java_double;
 use crate::table::printable;
 
 /// A type of entity, and its name or `None` for the default.
@@ -78,7 +79,7 @@ pub(super) async fn describe(
 
         if has_types && named.iter().all(|part| parts.contains(part)) {
             let values: Vec<String> =
-                values.iter().map(|v| format!("{}={}", v.key, double(v.value))).collect();
+                values.iter().map(|v| format!("{}={}", v.key, java_double(v.value))).collect();
             put(format!(
                 "Quota configs for {} are {}",
                 parts.iter().map(words).collect::<Vec<_>>().join(", "),
@@ -111,13 +112,4 @@ fn words(part: &Part<'_>) -> String {
     let (kind, name) = part;
     let kind = if *kind == "user" { "user-principal" } else { kind };
     name.map_or(format!("the default {kind}"), |name| format!("{kind} '{}'", printable(name)))
-}
-
-/// Writes a number as Java does.
-fn double(value: f64) -> String {
-    match format!("{value:E}") {
-        _ if (1e-3..1e7).contains(&value) => format!("{value:?}"),
-        short if !short.contains('.') => short.replace('E', ".0E"),
-        long => long,
-    }
 }

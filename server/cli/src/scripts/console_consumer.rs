@@ -1,6 +1,6 @@
 //! `kafka-console-consumer`: writes records to standard output.
 
-mod formatter;
+pub(super) mod formatter;
 mod subscription;
 
 use std::path::PathBuf;

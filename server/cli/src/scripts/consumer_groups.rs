@@ -16,11 +16,10 @@ use quipu_protocol::wire::messages::list_groups::ListedGroup;
 use self::reset::ResetFlags;
 use super::connection::ConnectionFlags;
 use super::error::ScriptError;
-use super::layout::Width::{AtLeast, Fixed};
-use super::layout::padded;
 use crate::error::CommandError;
 use crate::remote::put;
-use crate::table::printable;
+use crate::table::Width::{AtLeast, Fixed};
+use crate::table::{padded, printable};
 
 const STATES: [&str; 7] = [
     "PreparingRebalance",

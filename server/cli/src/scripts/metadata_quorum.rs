@@ -8,9 +8,9 @@ use quipu_protocol::wire::messages::describe_quorum::ReplicaState;
 
 use super::connection::ConnectionFlags;
 use super::error::ScriptError;
-use super::layout::{Width, padded};
 use crate::error::CommandError;
 use crate::remote::put;
+use crate::table::{Width, padded};
 
 /// Show the metadata quorum
 #[derive(Args, Debug)]

@@ -13,7 +13,6 @@ mod consumer_groups;
 mod cub;
 pub(super) mod error;
 mod get_offsets;
-mod layout;
 mod metadata_quorum;
 mod pattern;
 mod properties;

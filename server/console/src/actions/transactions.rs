@@ -3,6 +3,7 @@
 use quipu_admin::transaction_abort::{self, check_hanging, find_open};
 use quipu_admin::transactions::{self, OPEN};
 use quipu_client::TopicPartition;
+use quipu_protocol::record::control::Outcome;
 
 use crate::actions::outcome::{Submitted, done};
 use crate::error::ConsoleError;
@@ -71,6 +72,6 @@ pub(super) async fn abort_hanging(visit: &Visit<'_>) -> Submitted {
 
     let producer = find_open(&connection, &partition, Some(offset)).await?;
     check_hanging(&connection, &partition, &producer).await?;
-    transaction_abort::abort(&connection, &partition, &producer).await?;
+    transaction_abort::end(&connection, &partition, &producer, Outcome::Abort).await?;
     done("transactions", format!("Aborted the transaction at offset {offset} of {partition}."))
 }

@@ -8,8 +8,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use quipu_admin::cluster_view::{ClusterView, quorum_at};
 use quipu_admin::hanging_transactions::{self, Found};
-use quipu_admin::health::Health;
+use quipu_admin::health;
 use quipu_admin::log_sizes::log_dirs;
+use quipu_base::health::verdict::Health;
 use quipu_protocol::wire::messages::describe_log_dirs::DescribeLogDirsResult;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
@@ -205,7 +206,7 @@ impl Cluster {
             tokio::join!(ClusterView::describe(&connection, metadata), join_all(dirs));
 
         Ok(Checkup {
-            health: Health::of_view(&connection, &view, metadata).await?,
+            health: health::of_view(&connection, &view, metadata).await?,
             view,
             disks: brokers.zip(dirs).filter_map(|(id, dirs)| Some((id, dirs.ok()?))).collect(),
             topics: metadata.topics.len(),

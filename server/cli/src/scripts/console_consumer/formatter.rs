@@ -148,7 +148,7 @@ fn exactly<const N: usize>(bytes: &[u8]) -> Result<[u8; N], DeserializeError> {
 }
 
 /// Formats a number as Java's `Double.toString` does.
-fn java_double(number: f64) -> String {
+pub(in crate::scripts) fn java_double(number: f64) -> String {
     if !number.is_finite() || number == 0.0 || (1e-3..1e7).contains(&number.abs()) {
         return format!("{number:?}").replace("inf", "Infinity");
     }

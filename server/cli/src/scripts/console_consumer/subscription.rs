@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quipu_admin::connection::Connection;
-use quipu_admin::error::{AdminError, BrokerError};
+use quipu_admin::topics::check;
 use quipu_client::{Command, Event, MemberSettings, Start, Target, TopicPartition};
 use quipu_protocol::wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
@@ -175,12 +175,8 @@ impl Wanted {
     fn partitions(&self, topics: &[MetadataResponseTopic]) -> Result<Partitions, CommandError> {
         let mut all = Partitions::new();
         for topic in topics {
-            if topic.error_code.is_err() && !topic.error_code.retriable() {
-                return Err(AdminError::Topic {
-                    topic: name_of(topic).into(),
-                    cause: BrokerError::new(topic.error_code, None),
-                }
-                .into());
+            if !topic.error_code.retriable() {
+                check(name_of(topic), topic.error_code, None)?;
             }
 
             all.extend(

@@ -10,8 +10,8 @@ use quipu_protocol::wire::messages::describe_groups::DescribedGroupMember;
 
 use crate::error::CommandError;
 use crate::remote::put;
-use crate::scripts::layout::Width::{self, AtLeast, Fixed};
-use crate::scripts::layout::padded;
+use crate::table::Width::{self, AtLeast, Fixed};
+use crate::table::{or_dash, padded};
 
 const OFFSET_COLUMNS: [(&str, Width); 9] = [
     ("GROUP", AtLeast(15)),
@@ -110,8 +110,4 @@ pub(super) async fn state(cluster: &Connection, view: &GroupView) -> Result<(), 
 
 fn show(columns: &[(&str, Width)], rows: &[Vec<String>]) {
     put(format!("\n{}", padded(columns, rows, " ").join("\n")));
-}
-
-fn or_dash(value: Option<impl ToString>) -> String {
-    value.map_or("-".into(), |value| value.to_string())
 }

@@ -12,9 +12,8 @@ use crate::error::{ArgumentError, CommandError};
 use crate::moment;
 use crate::remote::put;
 use crate::reset::preview;
-use crate::scripts::layout::Width::{self, AtLeast, Fixed};
-use crate::scripts::layout::padded;
-use crate::table::printable;
+use crate::table::Width::{self, AtLeast, Fixed};
+use crate::table::{padded, printable};
 
 const COLUMNS: [(&str, Width); 4] = [
     ("GROUP", AtLeast(15)),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use quipu_admin::configs::{self, ResourceKind};
 use quipu_admin::connection::Connection;
-use quipu_admin::error::{AdminError, BrokerError};
+use quipu_admin::error::AdminError;
 use quipu_admin::reassignments::progress::Reassignment;
 use quipu_admin::reassignments::{self, PartitionFilter};
 use quipu_admin::topics;
@@ -19,7 +19,6 @@ use quipu_protocol::wire::messages::describe_topic_partitions::{
 
 use crate::error::CommandError;
 use crate::remote::put;
-use crate::scripts::layout::sort_as_hash_map;
 
 /// The source that DescribeConfigs returns for a config that is set nowhere.
 const DEFAULT_CONFIG: i8 = 5;
@@ -58,15 +57,8 @@ impl Filters {
         for mut result in configs::describe(cluster, ResourceKind::Topic, names).await? {
             let name = &result.resource_name;
             let Some(topic) = topics.get(name) else { continue };
-            if let Some(code) =
-                [topic.error_code, result.error_code].into_iter().find(|code| code.is_err())
-            {
-                return Err(AdminError::Topic {
-                    topic: name.clone(),
-                    cause: BrokerError::new(code, None),
-                }
-                .into());
-            }
+            topics::check(name, topic.error_code, None)?;
+            topics::check(name, result.error_code, None)?;
 
             sort_as_hash_map(&mut result.configs, |config| &config.name);
             self.show(topic, &result.configs, &moving);
@@ -147,4 +139,16 @@ async fn in_progress(cluster: &Connection) -> Result<Reassignments, AdminError> 
         Err(AdminError::Refused(_)) => Ok(Reassignments::new()),
         other => other,
     }
+}
+
+/// Sorts items as a Java `HashMap` with these keys returns them. A line with several configs has
+/// this order.
+fn sort_as_hash_map<T>(items: &mut [T], key: fn(&T) -> &str) {
+    let buckets = (items.len() * 4).div_ceil(3).next_power_of_two().max(16);
+    items.sort_by_key(|item| {
+        let hash = key(item)
+            .encode_utf16()
+            .fold(0u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
+        (hash ^ (hash >> 16)) as usize % buckets
+    });
 }
