@@ -27,10 +27,8 @@ impl Aborted {
     /// aborted transaction. Call this for all batches in order. For a control batch, `marker` is
     /// its first record.
     pub fn hides(&mut self, header: &BatchHeader, marker: Option<&Record>) -> bool {
-        while self.ahead.last().is_some_and(|(first, _)| *first <= header.last_offset()) {
-            if let Some((_, id)) = self.ahead.pop() {
-                self.open.insert(id);
-            }
+        while let Some((_, id)) = self.ahead.pop_if(|(first, _)| *first <= header.last_offset()) {
+            self.open.insert(id);
         }
 
         if header.is_control() {

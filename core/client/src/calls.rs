@@ -9,7 +9,7 @@ use super::cluster::{Cluster, Known};
 use super::connections::Net;
 use super::coordinators::{Coordinated, Coordinators};
 use super::interface::{CallError, Event, Failure, Target};
-use super::requests::{Done, Line, Lost, OutboundRequest, Owner, Peer, RequestId};
+use super::requests::{Done, Lost, Owner, Peer, RequestId};
 use super::routing::{misrouted, only_reads};
 
 /// How long a call is retried after a refused login. A new user may not have reached the broker yet.
@@ -180,10 +180,7 @@ impl Call {
                     (_, Some((leader, _))) => Way::To(Peer::Broker(leader)),
                     (Known::Never(failure), _) => Way::Nowhere(failure),
                     (Known::Partitions(count), _) if of.partition >= count => {
-                        Way::Nowhere(Failure::local(format!(
-                            "topic {} has {count} partitions; there is no partition {}",
-                            of.topic, of.partition
-                        )))
+                        Way::Nowhere(Failure::no_partition(of, count))
                     }
                     _ => Way::Wait,
                 }
@@ -229,12 +226,8 @@ impl Call {
     fn send_request(&mut self, net: &mut Net, peer: Peer) {
         // Rounded up, so that the request does not give up before the call does.
         let left_ms = self.deadline.since(net.now.mono).as_micros().div_ceil(1_000) as i64;
-        let request = self.request.clone();
-        let timeout_ms = net.settings.request_timeout_ms;
-        let request_id = OutboundRequest::new(peer, Line::Main, Owner::Call, request, timeout_ms);
-        let request_id =
-            OutboundRequest { patience_ms: left_ms.clamp(1, timeout_ms), ..request_id };
-        self.pending_request = Some(net.send_request(request_id));
+        let id = net.send_within(peer, Owner::Call, self.request.clone(), left_ms.max(1));
+        self.pending_request = Some(id);
     }
 
     /// Returns the error of a call that has timed out. A response that arrives later is dropped.

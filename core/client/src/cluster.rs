@@ -246,12 +246,10 @@ impl Cluster {
     }
 
     fn learn(&mut self, net: &mut Net, r: MetadataResponse) {
-        let address =
-            |host: String, port: i32| Some(Address { host, port: u16::try_from(port).ok()? });
         let brokers: BTreeMap<BrokerId, Address> = r
             .brokers
             .into_iter()
-            .filter_map(|b| Some((BrokerId(b.node_id), address(b.host, b.port)?)))
+            .filter_map(|b| Some((BrokerId(b.node_id), Address::of(&b.host, b.port)?)))
             .collect();
 
         self.controller = (r.controller_id >= 0).then_some(BrokerId(r.controller_id));

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use quipu_protocol::time::Instant;
-use quipu_protocol::wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use quipu_protocol::wire::messages::api_versions::ApiVersionsRequest;
 use quipu_protocol::wire::{ApiKey, Request};
 
 use super::requests::{Line, OutboundRequest, Owner, Peer, RequestId};
@@ -17,8 +17,8 @@ pub(crate) struct Link {
     pub(crate) line: Line,
     pub(crate) addr: super::Address,
     pub(crate) state: State,
-    /// Requests that wait for the negotiation of versions, each with its deadline for being sent.
-    pub(crate) waiting: VecDeque<(RequestId, OutboundRequest, Instant)>,
+    /// Requests that wait for the negotiation of versions.
+    pub(crate) waiting: Vec<OutboundRequest>,
     /// Requests in flight, in order.
     pub(crate) in_flight: VecDeque<Sent>,
     pub(crate) next_correlation: i32,
@@ -61,19 +61,6 @@ impl Link {
         self.in_flight.iter().map(|s| s.deadline).chain(opening).min()
     }
 
-    /// Removes and returns the requests that could not be sent before their deadline.
-    pub(crate) fn take_overdue(&mut self, now: Instant) -> Vec<(RequestId, OutboundRequest)> {
-        if self.waiting.iter().all(|(_, _, until)| *until > now) {
-            return Vec::new();
-        }
-
-        let waiting = std::mem::take(&mut self.waiting);
-        let (over, rest): (Vec<_>, Vec<_>) =
-            waiting.into_iter().partition(|(_, _, until)| *until <= now);
-        self.waiting = rest.into();
-        over.into_iter().map(|(id, request_id, _)| (id, request_id)).collect()
-    }
-
     /// Returns the correlation id for the next request.
     pub(crate) fn take_correlation(&mut self) -> i32 {
         let taken = self.next_correlation;
@@ -103,19 +90,17 @@ impl Link {
         };
 
         let correlation = i32::from_be_bytes(*head);
-        match self.in_flight.front() {
-            Some(sent) if sent.correlation == correlation => match self.in_flight.pop_front() {
-                Some(sent) => Heard::Answer(sent),
-                None => Heard::Stale,
-            },
+        match self.in_flight.pop_front_if(|sent| sent.correlation == correlation) {
+            Some(sent) => Heard::Answer(sent),
             // Correlation ids only grow, until they wrap after 2^31 requests.
-            _ if correlation >= 0
-                && correlation < self.next_correlation
+            None if (0..self.next_correlation).contains(&correlation)
                 && !self.awaits(correlation) =>
             {
                 Heard::Stale
             }
-            _ => Heard::Astray(format!("the broker answered request {correlation} out of order")),
+            None => {
+                Heard::Astray(format!("the broker answered request {correlation} out of order"))
+            }
         }
     }
 
@@ -136,9 +121,4 @@ pub(crate) fn negotiation() -> Request {
         ..Default::default()
     };
     Request::ApiVersions(request)
-}
-
-/// Returns the versions in an ApiVersions response.
-pub(crate) fn negotiated(response: &ApiVersionsResponse) -> Versions {
-    Versions::new(response.api_keys.iter().map(|k| (k.api_key, k.min_version, k.max_version)))
 }

@@ -12,12 +12,13 @@ use quipu_protocol::wire::by_id::newest_version;
 use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use super::address::Address;
-use super::connection::{Heard, Link, Sent, State, negotiated, negotiation};
+use super::connection::{Heard, Link, Sent, State, negotiation};
 use super::frame;
 use super::interface::{ClientEffect, Event};
 use super::random::{Backoff, draw};
 use super::requests::{Done, Line, Lost, OutboundRequest, Owner, Peer, RequestId};
 use super::settings::ClientSettings;
+use super::versions::Versions;
 
 /// The connections, and what all parts of the client share: settings, time, and effects.
 #[derive(Debug)]
@@ -78,7 +79,7 @@ impl Net {
         let idle = |l: &Link| {
             (l.is_ready() && l.in_flight.is_empty()).then(|| l.used.after_ms(self.settings.idle_ms))
         };
-        let waits = |l: &Link| l.waiting.iter().map(|(_, _, until)| *until).min();
+        let waits = |l: &Link| l.waiting.iter().map(|outbound| outbound.until).min();
         let links = self.links.values().flat_map(|l| [l.deadline(), idle(l), waits(l)]);
         links.chain([self.wake]).flatten().min()
     }
@@ -105,42 +106,65 @@ impl Net {
 
     /// Sends a request on the main connection, with the usual timeout.
     pub(crate) fn send_on_main(&mut self, peer: Peer, owner: Owner, request: Request) -> RequestId {
+        self.send_within(peer, owner, request, i64::MAX)
+    }
+
+    /// Does the same, but fails the request if it cannot be sent within `patience_ms`.
+    pub(crate) fn send_within(
+        &mut self,
+        peer: Peer,
+        owner: Owner,
+        request: Request,
+        patience_ms: i64,
+    ) -> RequestId {
         let timeout_ms = self.settings.request_timeout_ms;
-        self.send_request(OutboundRequest::new(peer, Line::Main, owner, request, timeout_ms))
+        let until = self.now.mono.after_ms(patience_ms.min(timeout_ms));
+        let id = self.take_request_id();
+        self.enqueue(peer, Line::Main, OutboundRequest { id, owner, request, timeout_ms, until });
+        id
+    }
+
+    /// Sends a request on any connection, with a timeout of its own.
+    pub(crate) fn send_request(
+        &mut self,
+        peer: Peer,
+        line: Line,
+        owner: Owner,
+        request: Request,
+        timeout_ms: i64,
+    ) -> RequestId {
+        let until = self.now.mono.after_ms(timeout_ms);
+        let id = self.take_request_id();
+        self.enqueue(peer, line, OutboundRequest { id, owner, request, timeout_ms, until });
+        id
+    }
+
+    fn take_request_id(&mut self) -> RequestId {
+        self.next_request_id += 1;
+        RequestId(self.next_request_id - 1)
+    }
+
+    /// Passes the result of a request to its owner.
+    fn finish(&mut self, request_id: RequestId, owner: Owner, result: Result<Response, Lost>) {
+        self.done.push_back(Done { request_id, owner, result });
     }
 
     /// Sends a request, or keeps it until its connection is ready. Each request is answered by one
     /// [`Done`]. A Produce request with acks=0 is done once it has been handed to the connection.
-    pub(crate) fn send_request(&mut self, outbound: OutboundRequest) -> RequestId {
+    fn enqueue(&mut self, peer: Peer, line: Line, outbound: OutboundRequest) {
         self.avoided.take_if(|_| outbound.owner == Owner::Cluster);
+        let Some(conn) = self.route(peer, line) else {
+            let text = match peer {
+                Peer::Broker(id) => format!("broker {id} is not in the cluster's metadata"),
+                Peer::Bootstrap(_) => "there is no such bootstrap server".to_string(),
+            };
+            let lost = Lost::NotSent(Failure::local(text));
+            return self.finish(outbound.id, outbound.owner, Err(lost));
+        };
 
-        let id = RequestId(self.next_request_id);
-        self.next_request_id += 1;
-        match self.route(outbound.peer, outbound.line) {
-            Some(conn) => self.enqueue(conn, id, outbound),
-            None => {
-                let text = match outbound.peer {
-                    Peer::Broker(id) => format!("broker {id} is not in the cluster's metadata"),
-                    Peer::Bootstrap(_) => "there is no such bootstrap server".to_string(),
-                };
-                self.done.push_back(Done {
-                    request_id: id,
-                    owner: outbound.owner,
-                    result: Err(Lost::NotSent(Failure::local(text))),
-                });
-            }
-        }
-
-        id
-    }
-
-    fn enqueue(&mut self, conn: ConnId, id: RequestId, outbound: OutboundRequest) {
-        let Some(link) = self.links.get_mut(&conn) else { return };
-        if link.is_ready() {
-            self.send(conn, id, outbound);
-        } else {
-            let until = self.now.mono.after_ms(outbound.patience_ms);
-            link.waiting.push_back((id, outbound, until));
+        match self.links.get_mut(&conn).filter(|link| !link.is_ready()) {
+            Some(link) => link.waiting.push(outbound),
+            None => self.send(conn, outbound),
         }
     }
 
@@ -161,7 +185,7 @@ impl Net {
             line,
             addr: addr.clone(),
             state: State::Connecting(self.now.mono.after_ms(self.settings.connect_timeout_ms)),
-            waiting: VecDeque::new(),
+            waiting: Vec::new(),
             in_flight: VecDeque::new(),
             next_correlation: 0,
             used: self.now.mono,
@@ -216,62 +240,38 @@ impl Net {
         }
     }
 
-    fn send(&mut self, conn: ConnId, id: RequestId, outbound: OutboundRequest) {
+    fn send(&mut self, conn: ConnId, outbound: OutboundRequest) {
+        let OutboundRequest { id, owner, request, timeout_ms, .. } = outbound;
         let Some(link) = self.links.get_mut(&conn) else { return };
         let State::Ready(versions) = &link.state else { return };
-        let key = outbound.request.key();
-        let owner = outbound.owner;
-        let silent = matches!(&outbound.request, Request::Produce(p) if p.acks == 0);
+        let key = request.key();
         let newest = self.settings.newest_versions.get(&key).copied().unwrap_or(i16::MAX);
-        let version = match versions.choose(key, newest_version(&outbound.request).min(newest)) {
+        let version = match versions.choose(key, newest_version(&request).min(newest)) {
             Ok(version) => version,
-            Err(error) => {
-                let text = error.to_string();
-                return self.done.push_back(Done {
-                    request_id: id,
-                    owner,
-                    result: Err(Lost::Unsupported(text)),
-                });
-            }
+            Err(error) => return self.finish(id, owner, Err(Lost::Unsupported(error.to_string()))),
         };
 
         let correlation = link.take_correlation();
-        let chunks = match frame::encode(
-            &outbound.request,
-            version,
-            correlation,
-            &self.settings.client_id,
-        ) {
+        let chunks = match frame::encode(&request, version, correlation, &self.settings.client_id) {
             Ok(chunks) => chunks,
             Err(error) => {
                 let text = format!(
                     "{error}, in version {version} of {key}, the newest that the broker and this \
                      client support"
                 );
-                return self.done.push_back(Done {
-                    request_id: id,
-                    owner,
-                    result: Err(Lost::Unsupported(text)),
-                });
+                return self.finish(id, owner, Err(Lost::Unsupported(text)));
             }
         };
 
         link.used = self.now.mono;
         self.out.push(ClientEffect::Send { conn, chunks });
-        if silent {
-            let nothing = Response::Produce(Default::default());
-            return self.done.push_back(Done { request_id: id, owner, result: Ok(nothing) });
+        if matches!(request, Request::Produce(p) if p.acks == 0) {
+            return self.finish(id, owner, Ok(Response::Produce(Default::default())));
         }
 
-        let deadline = self.now.mono.after_ms(outbound.timeout_ms);
-        link.in_flight.push_back(Sent {
-            request_id: id,
-            owner,
-            key,
-            version,
-            correlation,
-            deadline,
-        });
+        let deadline = self.now.mono.after_ms(timeout_ms);
+        let sent = Sent { request_id: id, owner, key, version, correlation, deadline };
+        link.in_flight.push_back(sent);
     }
 
     /// Handles an open connection: versions are negotiated first.
@@ -282,10 +282,9 @@ impl Net {
     }
 
     fn negotiate(&mut self, conn: ConnId, version: i16) {
+        let id = self.take_request_id();
         let Some(link) = self.links.get_mut(&conn) else { return };
-        let id = RequestId(self.next_request_id);
         let correlation = link.take_correlation();
-        self.next_request_id += 1;
 
         let request = negotiation();
         match frame::encode(&request, version, correlation, &self.settings.client_id) {
@@ -330,7 +329,7 @@ impl Net {
         };
         let result = frame::decode(sent.key, sent.version, &frame).map_err(unreadable);
         let broken = result.is_err();
-        self.done.push_back(Done { request_id: sent.request_id, owner: sent.owner, result });
+        self.finish(sent.request_id, sent.owner, result);
 
         if broken {
             self.astray(conn, "the broker sent a response that cannot be read");
@@ -363,7 +362,8 @@ impl Net {
                 self.negotiate(conn, version);
             }
             Ok(Response::ApiVersions(r)) if r.error_code.is_none() => {
-                self.ready(conn, State::Ready(negotiated(&r)))
+                let ranges = r.api_keys.iter().map(|k| (k.api_key, k.min_version, k.max_version));
+                self.ready(conn, Versions::new(ranges))
             }
             Ok(Response::ApiVersions(r)) => {
                 self.close(conn, &format!("the broker refused ApiVersions: {}", r.error_code))
@@ -376,11 +376,11 @@ impl Net {
         }
     }
 
-    fn ready(&mut self, conn: ConnId, state: State) {
+    fn ready(&mut self, conn: ConnId, versions: Versions) {
         let Some(link) = self.links.get_mut(&conn) else { return };
-        link.state = state;
-        for (id, outbound, _) in std::mem::take(&mut link.waiting) {
-            self.send(conn, id, outbound);
+        link.state = State::Ready(versions);
+        for outbound in std::mem::take(&mut link.waiting) {
+            self.send(conn, outbound);
         }
     }
 
@@ -410,17 +410,11 @@ impl Net {
 
         let failure = Failure { text: format!("{addr}: {why}"), ..why.clone() };
         for sent in link.in_flight.into_iter().filter(|s| s.owner != Owner::Link) {
-            let lost = Lost::Unknown(failure.clone());
-            self.done.push_back(Done {
-                request_id: sent.request_id,
-                owner: sent.owner,
-                result: Err(lost),
-            });
+            self.finish(sent.request_id, sent.owner, Err(Lost::Unknown(failure.clone())));
         }
 
-        for (id, outbound, _) in link.waiting {
-            let lost = Lost::NotSent(failure.clone());
-            self.done.push_back(Done { request_id: id, owner: outbound.owner, result: Err(lost) });
+        for outbound in link.waiting {
+            self.finish(outbound.id, outbound.owner, Err(Lost::NotSent(failure.clone())));
         }
     }
 
@@ -434,14 +428,10 @@ impl Net {
     pub(crate) fn expire(&mut self) {
         let now = self.now.mono;
         for link in self.links.values_mut() {
-            for (id, outbound) in link.take_overdue(now) {
-                let lost =
-                    Lost::NotSent(Failure::local(format!("{}: no connection in time", link.addr)));
-                self.done.push_back(Done {
-                    request_id: id,
-                    owner: outbound.owner,
-                    result: Err(lost),
-                });
+            for overdue in link.waiting.extract_if(.., |outbound| outbound.until <= now) {
+                let why = Failure::local(format!("{}: no connection in time", link.addr));
+                let result = Err(Lost::NotSent(why));
+                self.done.push_back(Done { request_id: overdue.id, owner: overdue.owner, result });
             }
         }
 

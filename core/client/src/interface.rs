@@ -355,6 +355,14 @@ impl Failure {
     pub fn broker(code: ErrorCode, what: impl fmt::Display) -> Failure {
         Failure::new(code, format!("{what}: {code}"))
     }
+
+    /// Returns the failure for a partition that a topic with `count` partitions does not have.
+    pub(crate) fn no_partition(of: &TopicPartition, count: i32) -> Failure {
+        let TopicPartition { topic, partition } = of;
+        Failure::local(format!(
+            "topic {topic} has {count} partitions; there is no partition {partition}"
+        ))
+    }
 }
 
 impl fmt::Display for Failure {

@@ -12,7 +12,7 @@ use super::interface::{ClientEffect, ClientInput, Command, Event, Failure, Outco
 use super::member::{Member, World};
 use super::producer::Producer;
 use super::requests::{Done, Owner};
-use super::settings::{ClientSettings, ConsumerSettings, ProducerSettings};
+use super::settings::{ClientSettings, ProducerSettings};
 
 /// A Kafka client. Its behaviour depends only on its settings (including the seed) and its inputs.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ impl Client {
     pub fn new(settings: ClientSettings) -> Client {
         Client {
             producer: Producer::new(ProducerSettings::default(), settings.seed),
-            consumer: Consumer::new(ConsumerSettings::default()),
+            consumer: Consumer::default(),
             net: Net::new(settings),
             cluster: Cluster::default(),
             coordinators: Coordinators::default(),
@@ -63,11 +63,6 @@ impl Client {
     /// another input before.
     pub fn next_wake(&self) -> Option<Instant> {
         self.net.next_wake()
-    }
-
-    /// Returns how many more bytes of records the producer accepts.
-    pub fn room_bytes(&self) -> usize {
-        self.producer.room()
     }
 
     /// Returns the size limit of frames from brokers, in bytes.

@@ -3,6 +3,7 @@
 
 use crate::interface::Failure;
 use quipu_protocol::ids::BrokerId;
+use quipu_protocol::time::Instant;
 use quipu_protocol::wire::{Request, Response};
 
 /// The broker that a connection leads to.
@@ -52,29 +53,16 @@ pub(crate) enum Owner {
 /// A request to send.
 #[derive(Debug)]
 pub(crate) struct OutboundRequest {
-    pub(crate) peer: Peer,
-    pub(crate) line: Line,
+    pub(crate) id: RequestId,
     pub(crate) owner: Owner,
     pub(crate) request: Request,
     /// The time limit for the response, once the request is sent.
     pub(crate) timeout_ms: i64,
-    /// The time limit for sending the request.
-    pub(crate) patience_ms: i64,
+    /// The deadline for sending the request.
+    pub(crate) until: Instant,
 }
 
-impl OutboundRequest {
-    /// Returns a request whose time limit for being sent is the same as for its response.
-    pub(crate) fn new(
-        peer: Peer,
-        line: Line,
-        owner: Owner,
-        request: Request,
-        timeout_ms: i64,
-    ) -> OutboundRequest {
-        OutboundRequest { peer, line, owner, request, timeout_ms, patience_ms: timeout_ms }
-    }
-}
-
+/// The result of a request.
 #[derive(Debug)]
 pub(crate) struct Done {
     pub(crate) request_id: RequestId,

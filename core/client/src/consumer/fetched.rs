@@ -1,7 +1,7 @@
 //! Handles fetch responses: checks and decompresses the batches, and drops records below the
 //! position.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use quipu_protocol::ids::{BrokerId, Offset, ProducerId};
 use quipu_protocol::record::{Batch, BatchError, RecordError, Records};
@@ -266,13 +266,7 @@ fn joined(records: Option<RecordBytes>) -> Bytes {
         Some(RecordBytes::Held(mut chunks)) if chunks.len() == 1 => {
             chunks.pop().unwrap_or_default()
         }
-        Some(RecordBytes::Held(chunks)) => chunks
-            .iter()
-            .fold(BytesMut::new(), |mut all, c| {
-                all.extend_from_slice(c);
-                all
-            })
-            .freeze(),
+        Some(RecordBytes::Held(chunks)) => chunks.concat().into(),
         // A decoded response never refers to records on disk.
         Some(RecordBytes::OnDisk(_)) | None => Bytes::new(),
     }

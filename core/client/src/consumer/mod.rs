@@ -16,7 +16,7 @@ use quipu_protocol::wire::{ErrorCode, Response};
 use super::cluster::{Cluster, Known};
 use super::connections::Net;
 use super::interface::{Event, Failure, Start, TopicPartition};
-use super::requests::{Done, Line, Lost, OutboundRequest, Owner, Peer, RequestId};
+use super::requests::{Done, Line, Lost, Owner, Peer, RequestId};
 use super::settings::Reset;
 use super::settings::{ConsumerSettings, Isolation};
 use partition_state::{Position, Spot};
@@ -26,7 +26,7 @@ use session::Session;
 const REPORTED_AFTER: u32 = 5;
 
 /// The consumer's state.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Consumer {
     settings: ConsumerSettings,
     spots: BTreeMap<TopicPartition, Spot>,
@@ -43,8 +43,8 @@ pub(crate) struct Consumer {
 /// A request in flight.
 #[derive(Debug)]
 enum PendingRequest {
-    /// ListOffsets, with the partitions and the requested timestamps.
-    Offsets(Vec<(TopicPartition, i64)>),
+    /// ListOffsets, with the partitions.
+    Offsets(Vec<TopicPartition>),
     Fetch(PendingFetch),
 }
 
@@ -62,17 +62,6 @@ struct PendingFetch {
 }
 
 impl Consumer {
-    pub(crate) fn new(settings: ConsumerSettings) -> Consumer {
-        Consumer {
-            settings,
-            spots: BTreeMap::new(),
-            asked: BTreeMap::new(),
-            sessions: BTreeMap::new(),
-            served: BTreeSet::new(),
-            polled: false,
-        }
-    }
-
     /// Changes the settings.
     pub(crate) fn configure(&mut self, settings: ConsumerSettings) {
         self.settings = settings;
@@ -146,11 +135,7 @@ impl Consumer {
             match cluster.known(net, &of.topic) {
                 Known::Never(failure) => lost.push((of.clone(), failure)),
                 Known::Partitions(count) if of.partition >= count || of.partition < 0 => {
-                    let text = format!(
-                        "topic {} has {count} partitions; there is no partition {}",
-                        of.topic, of.partition
-                    );
-                    lost.push((of.clone(), Failure::local(text)));
+                    lost.push((of.clone(), Failure::no_partition(of, count)))
                 }
                 _ => {
                     if let Some(ends) =
@@ -203,28 +188,22 @@ impl Consumer {
         leader: BrokerId,
         parts: &[(&TopicPartition, Offset, i32)],
     ) {
-        let (topics, names) = self.fetch_topics(cluster, parts);
+        let names =
+            parts.iter().map(|(of, ..)| (cluster.topic_id(&of.topic), of.topic.clone())).collect();
         let mut request = FetchRequest {
             max_wait_ms: self.settings.max_wait_ms,
             min_bytes: self.settings.min_bytes,
             max_bytes: self.settings.max_bytes,
-            isolation_level: i8::from(self.settings.isolation == Isolation::ReadCommitted),
+            isolation_level: self.reads_committed().into(),
             rack_id: self.settings.rack.clone(),
-            topics,
+            topics: self.fetch_topics(cluster, parts),
             ..Default::default()
         };
 
         let goes_on = self.sessions.entry(leader).or_default().shorten(&mut request);
         let timeout_ms = net.settings.request_timeout_ms + i64::from(self.settings.max_wait_ms);
-        let request_id = OutboundRequest::new(
-            Peer::Broker(leader),
-            Line::Fetch,
-            Owner::Consumer,
-            request.into(),
-            timeout_ms,
-        );
-
-        let id = net.send_request(request_id);
+        let peer = Peer::Broker(leader);
+        let id = net.send_request(peer, Line::Fetch, Owner::Consumer, request.into(), timeout_ms);
         let parts: Vec<(TopicPartition, Offset)> =
             parts.iter().map(|(of, at, _)| ((*of).clone(), *at)).collect();
 
@@ -236,36 +215,26 @@ impl Consumer {
             .insert(id, PendingRequest::Fetch(PendingFetch { leader, parts, names, goes_on }));
     }
 
-    /// Groups the partitions by topic. Also returns each topic's name by its id.
+    /// Groups the partitions by topic.
     fn fetch_topics(
         &self,
         cluster: &Cluster,
         parts: &[(&TopicPartition, Offset, i32)],
-    ) -> (Vec<FetchTopic>, BTreeMap<TopicId, Arc<str>>) {
-        let mut names = BTreeMap::new();
-        let mut topics: Vec<FetchTopic> = Vec::new();
-        for (of, offset, epoch) in parts {
-            let part = FetchPartition {
-                partition: of.partition,
-                current_leader_epoch: *epoch,
-                fetch_offset: offset.0,
-                partition_max_bytes: self.settings.partition_max_bytes,
-                ..Default::default()
-            };
+    ) -> Vec<FetchTopic> {
+        let part = |(of, offset, epoch): &(&TopicPartition, Offset, i32)| FetchPartition {
+            partition: of.partition,
+            current_leader_epoch: *epoch,
+            fetch_offset: offset.0,
+            partition_max_bytes: self.settings.partition_max_bytes,
+            ..Default::default()
+        };
+        let topics = parts.chunk_by(|a, b| a.0.topic == b.0.topic).map(|same| FetchTopic {
+            topic: same[0].0.topic.to_string(),
+            topic_id: cluster.topic_id(&same[0].0.topic),
+            partitions: same.iter().map(part).collect(),
+        });
 
-            let topic_id = cluster.topic_id(&of.topic);
-            names.insert(topic_id, of.topic.clone());
-            match topics.last_mut() {
-                Some(topic) if *topic.topic == *of.topic => topic.partitions.push(part),
-                _ => topics.push(FetchTopic {
-                    topic: of.topic.to_string(),
-                    topic_id,
-                    partitions: vec![part],
-                }),
-            }
-        }
-
-        (topics, names)
+        topics.collect()
     }
 
     fn occupy(&mut self, of: &TopicPartition, id: RequestId, leader: BrokerId) {
@@ -283,14 +252,9 @@ impl Consumer {
             (PendingRequest::Fetch(pending), Ok(Response::Fetch(r))) => {
                 self.fetched(net, cluster, done.request_id, &pending, r)
             }
-            (pending, Ok(_)) => self.unanswered(
-                net,
-                cluster,
-                done.request_id,
-                pending,
-                Lost::NotSent(Failure::local("another answer")),
-            ),
-            (pending, Err(lost)) => self.unanswered(net, cluster, done.request_id, pending, lost),
+            (pending, other) => {
+                self.unanswered(net, cluster, done.request_id, pending, other.err())
+            }
         }
     }
 
@@ -300,15 +264,14 @@ impl Consumer {
         cluster: &mut Cluster,
         request_id: RequestId,
         pending: PendingRequest,
-        lost: Lost,
+        lost: Option<Lost>,
     ) {
-        if let PendingRequest::Fetch(PendingFetch { leader, .. }) = &pending {
-            self.sessions.entry(*leader).or_default().lost();
-        }
-
-        let parts: Vec<TopicPartition> = match pending {
-            PendingRequest::Offsets(parts) => parts.into_iter().map(|(of, _)| of).collect(),
-            PendingRequest::Fetch(pending) => pending.parts.into_iter().map(|(of, _)| of).collect(),
+        let parts = match pending {
+            PendingRequest::Offsets(parts) => parts,
+            PendingRequest::Fetch(pending) => {
+                self.sessions.entry(pending.leader).or_default().lost();
+                pending.parts.into_iter().map(|(of, _)| of).collect()
+            }
         };
         cluster.doubt();
 
@@ -316,7 +279,7 @@ impl Consumer {
             let Some(asked) = self.release(&of, request_id) else { continue };
             cluster.depose(&of, asked);
             match &lost {
-                Lost::Unsupported(text) => self.lose(net, &of, Failure::local(text.clone())),
+                Some(Lost::Unsupported(text)) => self.lose(net, &of, Failure::local(text.clone())),
                 _ => self.retry(net, &of),
             }
         }

@@ -14,8 +14,7 @@ use super::{Consumer, PendingRequest};
 use crate::cluster::Cluster;
 use crate::connections::Net;
 use crate::interface::{Event, Start, TopicPartition};
-use crate::requests::{Line, OutboundRequest, Owner, Peer, RequestId};
-use crate::settings::Isolation;
+use crate::requests::{Owner, Peer, RequestId};
 
 impl Consumer {
     /// Sends ListOffsets requests for all positions that are not known.
@@ -34,26 +33,18 @@ impl Consumer {
         for (leader, parts) in leaders {
             let request = ListOffsetsRequest {
                 replica_id: -1,
-                isolation_level: i8::from(self.settings.isolation == Isolation::ReadCommitted),
+                isolation_level: self.reads_committed().into(),
                 topics: by_topic(&parts),
                 ..Default::default()
             };
 
-            let peer = Peer::Broker(leader);
-            let timeout_ms = net.settings.request_timeout_ms;
-            let id = net.send_request(OutboundRequest::new(
-                peer,
-                Line::Main,
-                Owner::Consumer,
-                request.into(),
-                timeout_ms,
-            ));
+            let id = net.send_on_main(Peer::Broker(leader), Owner::Consumer, request.into());
 
             for (of, _, _) in &parts {
                 self.occupy(of, id, leader);
             }
 
-            let parts = parts.into_iter().map(|(of, time, _)| (of, time)).collect();
+            let parts = parts.into_iter().map(|(of, ..)| of).collect();
             self.asked.insert(id, PendingRequest::Offsets(parts));
         }
     }
@@ -63,7 +54,7 @@ impl Consumer {
         net: &mut Net,
         cluster: &mut Cluster,
         request_id: RequestId,
-        parts: &[(TopicPartition, i64)],
+        parts: &[TopicPartition],
         r: ListOffsetsResponse,
     ) {
         let mut found: BTreeMap<(String, i32), ListOffsetsPartitionResponse> = BTreeMap::new();
@@ -73,7 +64,7 @@ impl Consumer {
             }
         }
 
-        for (of, _) in parts {
+        for of in parts {
             let answer = found.remove(&(of.topic.to_string(), of.partition));
             let Some(leader) = self.release(of, request_id) else { continue };
             match answer {
@@ -111,21 +102,15 @@ impl Consumer {
 }
 
 fn by_topic(parts: &[(TopicPartition, i64, i32)]) -> Vec<ListOffsetsTopic> {
-    let mut topics: Vec<ListOffsetsTopic> = Vec::new();
-    for (of, timestamp, epoch) in parts {
-        let part = ListOffsetsPartition {
-            partition_index: of.partition,
-            current_leader_epoch: *epoch,
-            timestamp: *timestamp,
-        };
+    let part = |(of, timestamp, epoch): &(TopicPartition, i64, i32)| ListOffsetsPartition {
+        partition_index: of.partition,
+        current_leader_epoch: *epoch,
+        timestamp: *timestamp,
+    };
+    let topics = parts.chunk_by(|a, b| a.0.topic == b.0.topic).map(|same| ListOffsetsTopic {
+        name: same[0].0.topic.to_string(),
+        partitions: same.iter().map(part).collect(),
+    });
 
-        match topics.last_mut() {
-            Some(topic) if *topic.name == *of.topic => topic.partitions.push(part),
-            _ => {
-                topics.push(ListOffsetsTopic { name: of.topic.to_string(), partitions: vec![part] })
-            }
-        }
-    }
-
-    topics
+    topics.collect()
 }

@@ -143,10 +143,10 @@ impl Commits {
         }
     }
 
-    fn finish(&mut self, net: &mut Net, outcome: Outcome<()>) {
+    fn finish(&mut self, net: &mut Net, result: Result<(), Failure>) {
         let Some(flight) = self.flight.take() else { return };
         let offsets: Vec<(TopicPartition, Offset)> = flight.offsets.into_iter().collect();
-        if matches!(outcome, Outcome::Done(())) {
+        if result.is_ok() {
             self.committed.extend(offsets.iter().cloned());
         }
 
@@ -157,11 +157,10 @@ impl Commits {
         };
 
         for tag in tags {
-            let outcome = match &outcome {
-                Outcome::Done(()) => Outcome::Done(offsets.clone()),
-                Outcome::Failed(why) if flight.unknown => Outcome::Unknown(why.clone()),
-                Outcome::Failed(why) => Outcome::Failed(why.clone()),
-                Outcome::Unknown(why) => Outcome::Unknown(why.clone()),
+            let outcome = match result.clone() {
+                Ok(()) => Outcome::Done(offsets.clone()),
+                Err(why) if flight.unknown => Outcome::Unknown(why),
+                Err(why) => Outcome::Failed(why),
             };
             net.event(Event::Committed { tag, outcome });
         }
@@ -196,9 +195,7 @@ impl Member {
             Ok(Response::OffsetCommit(r)) => worst(r),
             Ok(_) => ErrorCode::UNKNOWN_SERVER_ERROR,
             Err(Lost::Unsupported(text)) => {
-                return self
-                    .commits
-                    .finish(world.net, Outcome::Failed(Failure::local(text.clone())));
+                return self.commits.finish(world.net, Err(Failure::local(text)));
             }
             Err(lost) => {
                 world.coordinators.doubt(&self.coordinated());
@@ -210,7 +207,7 @@ impl Member {
         let failure =
             Failure::broker(code, format_args!("commit in group {}", self.settings.group));
         match code {
-            ErrorCode::NONE => self.commits.finish(world.net, Outcome::Done(())),
+            ErrorCode::NONE => self.commits.finish(world.net, Ok(())),
             ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE => {
                 world.coordinators.doubt(&self.coordinated());
                 self.commit_again(world.net, false, failure);
@@ -218,12 +215,12 @@ impl Member {
             ErrorCode::REBALANCE_IN_PROGRESS
             | ErrorCode::ILLEGAL_GENERATION
             | ErrorCode::UNKNOWN_MEMBER_ID => {
-                self.commits.finish(world.net, Outcome::Failed(failure));
+                self.commits.finish(world.net, Err(failure));
                 self.obey(world, code);
             }
             ErrorCode::REQUEST_TIMED_OUT => self.commit_again(world.net, true, failure),
             code if code.retriable() => self.commit_again(world.net, false, failure),
-            _ => self.commits.finish(world.net, Outcome::Failed(failure)),
+            _ => self.commits.finish(world.net, Err(failure)),
         }
     }
 
@@ -236,7 +233,7 @@ impl Member {
         flight.attempts = flight.attempts.saturating_add(1);
 
         if flight.retry_at > flight.until {
-            self.commits.finish(net, Outcome::Failed(why));
+            self.commits.finish(net, Err(why));
         }
     }
 }

@@ -179,23 +179,16 @@ impl Member {
     }
 
     pub(super) fn send_offset_fetch(&mut self, world: &mut World<'_>, coordinator: BrokerId) {
-        let mut topics: Vec<OffsetFetchRequestTopics> = Vec::new();
-        for of in &self.assignment {
-            match topics.last_mut() {
-                Some(topic) if *topic.name == *of.topic => {
-                    topic.partition_indexes.push(of.partition)
-                }
-                _ => topics.push(OffsetFetchRequestTopics {
-                    name: of.topic.to_string(),
-                    partition_indexes: vec![of.partition],
-                    ..Default::default()
-                }),
-            }
-        }
+        let same_topics = self.assignment.chunk_by(|a, b| a.topic == b.topic);
+        let topics = same_topics.map(|same| OffsetFetchRequestTopics {
+            name: same[0].topic.to_string(),
+            partition_indexes: same.iter().map(|of| of.partition).collect(),
+            ..Default::default()
+        });
 
         let group = OffsetFetchRequestGroup {
             group_id: self.settings.group.clone(),
-            topics: Some(topics),
+            topics: Some(topics.collect()),
             ..Default::default()
         };
 

@@ -18,7 +18,7 @@ use super::connections::Net;
 use super::consumer::Consumer;
 use super::coordinators::{Coordinated, Coordinators};
 use super::interface::{Event, Failure, TopicPartition};
-use super::requests::{Done, Line, Lost, OutboundRequest, Owner, Peer, RequestId};
+use super::requests::{Done, Line, Lost, Owner, Peer, RequestId};
 use super::settings::MemberSettings;
 use assign::{Strategy, Subscriber};
 use commit::Commits;
@@ -199,10 +199,7 @@ impl Member {
         let longer_ms =
             if parked { i64::from(self.settings.rebalance_timeout_ms) + 5_000 } else { 0 };
         let timeout_ms = net.settings.request_timeout_ms.max(longer_ms);
-        let peer = Peer::Broker(coordinator);
-        let owner = Owner::Member;
-
-        net.send_request(OutboundRequest::new(peer, line, owner, request, timeout_ms))
+        net.send_request(Peer::Broker(coordinator), line, Owner::Member, request, timeout_ms)
     }
 
     fn beat(&mut self, net: &mut Net, coordinator: BrokerId) {

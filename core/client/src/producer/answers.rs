@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use quipu_protocol::wire::Response;
 use quipu_protocol::wire::messages::produce::{PartitionProduceResponse, ProduceResponse};
-use quipu_protocol::wire::{ErrorCode, Response};
 
 use super::produce_errors::Verdict;
 use super::{Carried, Producer};
@@ -23,36 +23,19 @@ impl Producer {
         let Some(carried) = self.asked.remove(&done.request_id) else { return };
 
         match done.result {
-            Ok(Response::Produce(r)) if self.settings.acks == Acks::None => {
-                drop(r);
-                for (of, batch) in carried.batches {
-                    self.handed_over(net, &of, batch, done.request_id);
+            Ok(Response::Produce(_)) if self.settings.acks == Acks::None => {
+                for of in &carried.partitions {
+                    if let Some(at) = self.lanes[of].find(done.request_id) {
+                        self.finish_written(net, of, at, None);
+                    }
                 }
             }
             Ok(Response::Produce(r)) => self.produced(net, cluster, done.request_id, carried, r),
-            Ok(_) => self.all_lost(
-                net,
-                cluster,
-                done.request_id,
-                carried,
-                &Lost::Unknown(Failure::local("the broker sent an unexpected response")),
-            ),
-            Err(lost) => self.all_lost(net, cluster, done.request_id, carried, &lost),
-        }
-    }
-
-    fn handed_over(
-        &mut self,
-        net: &mut Net,
-        of: &TopicPartition,
-        batch: u64,
-        request_id: RequestId,
-    ) {
-        let lane = self.lanes.get_mut(of);
-        let written =
-            lane.and_then(|lane| lane.find(batch, request_id).and_then(|at| lane.written(at)));
-        if let Some(batch) = written {
-            self.finish_written(net, of, batch, None);
+            other => {
+                let unexpected = || Failure::local("the broker sent an unexpected response");
+                let lost = other.err().unwrap_or_else(|| Lost::Unknown(unexpected()));
+                self.all_lost(net, cluster, done.request_id, carried, &lost);
+            }
         }
     }
 
@@ -75,12 +58,12 @@ impl Producer {
             }
         }
 
-        for (of, batch) in carried.batches {
+        for of in carried.partitions {
             let Some(answer) = answers.remove(&of) else {
                 let lost = Lost::Unknown(Failure::local(format!(
                     "{of}: the answer does not name the partition"
                 )));
-                self.one_lost(net, &of, batch, request_id, &lost);
+                self.one_lost(net, &of, request_id, &lost);
                 continue;
             };
 
@@ -88,7 +71,7 @@ impl Producer {
             let addr = endpoints.iter().find(|n| n.node_id == leader.0);
             let addr = addr.and_then(|n| Address::of(&n.host, n.port));
             cluster.hint(net, &of, leader, addr);
-            self.handle_partition_response(net, cluster, &of, batch, request_id, &answer);
+            self.handle_partition_response(net, cluster, &of, request_id, &answer);
         }
     }
 
@@ -98,23 +81,19 @@ impl Producer {
         net: &mut Net,
         cluster: &mut Cluster,
         of: &TopicPartition,
-        batch: u64,
         request_id: RequestId,
         answer: &PartitionProduceResponse,
     ) {
         let Some(lane) = self.lanes.get_mut(of) else { return };
-        let Some(at) = lane.find(batch, request_id) else { return };
+        let Some(at) = lane.find(request_id) else { return };
         let failure = Failure::new(answer.error_code, words(of, answer));
 
         match Verdict::of(answer.error_code, self.settings.acks, answer.base_offset >= 0) {
             Verdict::Written => {
-                let written = lane.written(at);
-                self.done(net, of, written, Some((answer.base_offset, answer.log_append_time_ms)));
+                let base = (answer.base_offset, answer.log_append_time_ms);
+                self.finish_written(net, of, at, Some(base));
             }
-            Verdict::WrittenBefore => {
-                let written = lane.written(at);
-                self.done(net, of, written, None);
-            }
+            Verdict::WrittenBefore => self.finish_written(net, of, at, None),
             Verdict::Again { unknown, elsewhere } => {
                 if elsewhere && let Some(broker) = lane.sent_to() {
                     cluster.depose(of, broker);
@@ -131,18 +110,6 @@ impl Producer {
             }
             Verdict::TooLarge | Verdict::Refused => self.drop_batch(net, of, at, false, failure),
             Verdict::Lost => self.drop_batch(net, of, at, true, failure),
-        }
-    }
-
-    fn done(
-        &mut self,
-        net: &mut Net,
-        of: &TopicPartition,
-        batch: Option<super::partition_queue::Sealed>,
-        base: Option<(i64, i64)>,
-    ) {
-        if let Some(batch) = batch {
-            self.finish_written(net, of, batch, base);
         }
     }
 
@@ -189,23 +156,16 @@ impl Producer {
         lost: &Lost,
     ) {
         cluster.doubt();
-        for (of, batch) in carried.batches {
+        for of in carried.partitions {
             if let Some(broker) = self.lanes.get(&of).and_then(|lane| lane.sent_to()) {
                 cluster.depose(&of, broker);
             }
-            self.one_lost(net, &of, batch, request_id, lost);
+            self.one_lost(net, &of, request_id, lost);
         }
     }
 
-    fn one_lost(
-        &mut self,
-        net: &mut Net,
-        of: &TopicPartition,
-        batch: u64,
-        request_id: RequestId,
-        lost: &Lost,
-    ) {
-        let Some(at) = self.lanes.get(of).and_then(|lane| lane.find(batch, request_id)) else {
+    fn one_lost(&mut self, net: &mut Net, of: &TopicPartition, request_id: RequestId, lost: &Lost) {
+        let Some(at) = self.lanes.get(of).and_then(|lane| lane.find(request_id)) else {
             return;
         };
 
@@ -228,7 +188,6 @@ fn words(of: &TopicPartition, answer: &PartitionProduceResponse) -> String {
         let text = r.batch_index_error_message.as_deref()?;
         Some(format!(" (record {} of the batch: {text})", r.batch_index))
     });
-    let record = if code == ErrorCode::NONE { None } else { record };
 
     format!("{of}: {code}: {message}{}", record.unwrap_or_default())
 }

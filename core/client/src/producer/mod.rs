@@ -22,7 +22,7 @@ use super::cluster::{Cluster, Known};
 use super::connections::Net;
 use super::interface::{Event, Failure, NewRecord, Outcome, Placed, TopicPartition};
 use super::partitioner::Placement;
-use super::requests::{Line, OutboundRequest, Owner, Peer, RequestId};
+use super::requests::{Owner, Peer, RequestId};
 use super::settings::{Acks, ProducerSettings};
 use identity::ProducerIdentity;
 use partition_queue::{Lane, Pending, Sealed};
@@ -43,10 +43,10 @@ pub(crate) struct Producer {
 }
 
 /// The contents of a request in flight.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Carried {
-    /// The partitions, each with the id of its batch.
-    batches: Vec<(TopicPartition, u64)>,
+    /// The partitions, with one batch each.
+    partitions: Vec<TopicPartition>,
     /// The names of the topics by id: a response may contain only the ids.
     names: BTreeMap<TopicId, Arc<str>>,
 }
@@ -57,7 +57,8 @@ struct Bundle {
     bytes: usize,
     /// The time at which the first of its batches times out.
     until: Instant,
-    batches: Vec<(TopicPartition, u64, Bytes)>,
+    /// The batches, each with its position in its lane.
+    batches: Vec<(TopicPartition, usize, Bytes)>,
 }
 
 impl Producer {
@@ -79,7 +80,7 @@ impl Producer {
         self.active.is_empty() && self.unplaced.is_empty()
     }
     /// Returns how many more bytes of records fit into the buffer.
-    pub(crate) fn room(&self) -> usize {
+    fn room(&self) -> usize {
         self.settings.buffer_bytes.saturating_sub(self.buffered)
     }
 
@@ -168,17 +169,14 @@ impl Producer {
                     None => self.placement.choose(topic, key, count),
                 };
 
+                let of = TopicPartition::new(topic.clone(), partition);
                 if partition >= count {
-                    let text = format!(
-                        "topic {topic} has {count} partitions; there is no partition {partition}"
-                    );
                     self.buffered -= pending.size;
-                    let outcome = Outcome::Failed(Failure::local(text));
+                    let outcome = Outcome::Failed(Failure::no_partition(&of, count));
                     net.event(Event::Produced { tag: pending.tag, outcome });
                     continue;
                 }
 
-                let of = TopicPartition::new(topic.clone(), partition);
                 let lane = self.lanes.entry(of.clone()).or_default();
                 if lane.is_full_for(pending.size, self.settings.batch_bytes) {
                     lane.seal();
@@ -343,7 +341,7 @@ impl Producer {
             let until = lane.queue[at].taken().after_ms(self.settings.delivery_timeout_ms);
             bundle.until = if bundle.bytes == 0 { until } else { bundle.until.min(until) };
             bundle.bytes += bytes.len();
-            bundle.batches.push((of.clone(), lane.queue[at].id, bytes));
+            bundle.batches.push((of.clone(), at, bytes));
         }
 
         let any = !bundles.is_empty();
@@ -354,23 +352,16 @@ impl Producer {
     }
 
     fn send_bundle(&mut self, net: &mut Net, cluster: &Cluster, leader: BrokerId, bundle: Bundle) {
-        let mut topics: Vec<TopicProduceData> = Vec::new();
-        let batches: Vec<(TopicPartition, u64)> =
-            bundle.batches.iter().map(|(of, id, _)| (of.clone(), *id)).collect();
-        let names =
-            batches.iter().map(|(of, _)| (cluster.topic_id(&of.topic), of.topic.clone())).collect();
-
-        for (of, _, bytes) in bundle.batches {
-            let part = PartitionProduceData { index: of.partition, records: Some(bytes) };
-            match topics.last_mut() {
-                Some(topic) if *topic.name == *of.topic => topic.partition_data.push(part),
-                _ => topics.push(TopicProduceData {
-                    name: of.topic.to_string(),
-                    topic_id: cluster.topic_id(&of.topic),
-                    partition_data: vec![part],
-                }),
-            }
-        }
+        let batches = bundle.batches;
+        let part = |(of, _, bytes): &(TopicPartition, usize, Bytes)| PartitionProduceData {
+            index: of.partition,
+            records: Some(bytes.clone()),
+        };
+        let topics = batches.chunk_by(|a, b| a.0.topic == b.0.topic).map(|same| TopicProduceData {
+            name: same[0].0.topic.to_string(),
+            topic_id: cluster.topic_id(&same[0].0.topic),
+            partition_data: same.iter().map(part).collect(),
+        });
 
         let timeout_ms = net.settings.request_timeout_ms;
         let request = ProduceRequest {
@@ -379,32 +370,19 @@ impl Producer {
             // The broker's timeout is a little shorter than the client's, so that the broker
             // answers before the client closes the connection.
             timeout_ms: i32::try_from(timeout_ms - timeout_ms / 10).unwrap_or(i32::MAX),
-            topic_data: topics,
+            topic_data: topics.collect(),
         };
 
-        let request_id = OutboundRequest::new(
-            Peer::Broker(leader),
-            Line::Main,
-            Owner::Producer,
-            request.into(),
-            timeout_ms,
-        );
+        let left_ms = (bundle.until.since(net.now.mono).as_millis() as i64).max(1);
+        let id = net.send_within(Peer::Broker(leader), Owner::Producer, request.into(), left_ms);
 
-        let left_ms = bundle.until.since(net.now.mono).as_millis() as i64;
-        let id = net.send_request(OutboundRequest {
-            patience_ms: left_ms.clamp(1, timeout_ms),
-            ..request_id
-        });
-
-        for (of, batch) in &batches {
-            if let Some(lane) = self.lanes.get_mut(of)
-                && let Some(at) = lane.queue.iter().position(|b| b.id == *batch)
-            {
-                lane.sent(at, id, leader);
-            }
+        let mut carried = Carried::default();
+        for (of, at, _) in batches {
+            self.lanes.get_mut(&of).expect("its batch was just chosen").sent(at, id, leader);
+            carried.names.insert(cluster.topic_id(&of.topic), of.topic.clone());
+            carried.partitions.push(of);
         }
-
-        self.asked.insert(id, Carried { batches, names });
+        self.asked.insert(id, carried);
     }
 
     /// Reports to the user that the records of a batch were not written, or may not have been.
@@ -418,15 +396,16 @@ impl Producer {
         }
     }
 
-    /// Reports to the user that the records of a batch were written. `base` contains the first
-    /// offset and the broker's timestamp, if the broker returned them.
+    /// Removes a batch that was written, and reports its records to the user. `base` contains the
+    /// first offset and the broker's timestamp, if the broker returned them.
     fn finish_written(
         &mut self,
         net: &mut Net,
         of: &TopicPartition,
-        batch: Sealed,
+        at: usize,
         base: Option<(i64, i64)>,
     ) {
+        let Some(batch) = self.lanes.get_mut(of).and_then(|lane| lane.written(at)) else { return };
         for (i, pending) in batch.records.into_iter().enumerate() {
             self.buffered -= pending.size;
             let offset = base

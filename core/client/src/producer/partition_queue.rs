@@ -53,7 +53,6 @@ pub(crate) struct Lane {
     proven: bool,
     pub(crate) retry_at: Instant,
     pub(crate) attempts: u32,
-    next_id: u64,
     /// The number of batches that have got a sequence number so far.
     numbered: u64,
     /// The broker that got the batches in flight.
@@ -61,9 +60,8 @@ pub(crate) struct Lane {
 }
 
 /// A batch that is closed for new records.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Sealed {
-    pub(crate) id: u64,
     pub(crate) records: Vec<Pending>,
     bytes: Option<Bytes>,
     pub(crate) sequence: Option<i32>,
@@ -97,23 +95,7 @@ impl Lane {
         let records = std::mem::take(&mut self.open);
         self.open_bytes = 0;
         if !records.is_empty() {
-            let sealed = self.sealed(records);
-            self.queue.push_back(sealed);
-        }
-    }
-
-    fn sealed(&mut self, records: Vec<Pending>) -> Sealed {
-        let id = self.next_id;
-        self.next_id += 1;
-        Sealed {
-            id,
-            records,
-            bytes: None,
-            sequence: None,
-            nth: 0,
-            may_exist: false,
-            in_flight: None,
-            last: None,
+            self.queue.push_back(Sealed { records, ..Sealed::default() });
         }
     }
 
@@ -217,10 +199,10 @@ impl Lane {
         self.sent_to
     }
 
-    /// Returns the position of a batch that was sent with this request, or `None` if it no longer
-    /// waits for the response.
-    pub(crate) fn find(&self, id: u64, request_id: RequestId) -> Option<usize> {
-        self.queue.iter().position(|b| b.id == id && b.in_flight == Some(request_id))
+    /// Returns the position of the batch that was sent with this request, or `None` if it no longer
+    /// waits for the response. A request has at most one batch of a lane.
+    pub(crate) fn find(&self, request_id: RequestId) -> Option<usize> {
+        self.queue.iter().position(|b| b.in_flight == Some(request_id))
     }
 
     /// Removes a batch that is in the log.
@@ -276,10 +258,7 @@ impl Lane {
         self.again(at, false, why);
 
         // Batches that are not in the log get new sequence numbers.
-        self.queue
-            .iter_mut()
-            .filter(|b| !b.may_exist && b.in_flight.is_none())
-            .for_each(Sealed::unnumber);
+        self.settle();
         false
     }
 
@@ -287,10 +266,8 @@ impl Lane {
     pub(crate) fn split(&mut self, at: usize) {
         let Some(mut batch) = self.given_up(at, false) else { return };
         let second = batch.records.split_off(batch.records.len() / 2);
-        let first = self.sealed(batch.records);
-        let second = self.sealed(second);
-        self.queue.insert(at, second);
-        self.queue.insert(at, first);
+        self.queue.insert(at, Sealed { records: second, ..Sealed::default() });
+        self.queue.insert(at, Sealed { records: batch.records, ..Sealed::default() });
     }
 
     /// Returns true if the first batch waits to be sent.
@@ -357,7 +334,11 @@ mod tests {
         let at = lane.next(BrokerId(1), 5)?;
         let header = *Batch::take(&mut lane.bytes(at, Codec::None, true)).unwrap().header();
         lane.sent(at, RequestId(request_id), BrokerId(1));
-        Some((lane.queue[at].id, i64::from(header.producer_epoch), header.base_sequence))
+        Some((
+            lane.queue[at].records[0].tag,
+            i64::from(header.producer_epoch),
+            header.base_sequence,
+        ))
     }
 
     #[test]
