@@ -33,18 +33,17 @@ use quipu_step::pending_replies::ReceivedRequest;
 use quipu_step::share::snapshot::Verdict;
 use quipu_step::step_context::{StepContext, earliest};
 
-use crate::group::Groups;
+use crate::group::{GroupConfig, Groups};
 use crate::peer_requests::broker_requests::BrokerRequests;
 use crate::runtime::commit_queues::CommitQueues;
 use crate::runtime::concurrent_transactions::ConcurrentTransactions;
-use crate::runtime::configs;
 use crate::runtime::listings::Listings;
 use crate::runtime::node::Node;
 use crate::runtime::producer_ids::ProducerIds;
 use crate::runtime::streams_topics::TopicCreations;
 use crate::runtime::unverified_writes::UnverifiedWrites;
 use crate::share::coordinator::ShareCoordinator;
-use crate::transaction::{Markers, Transactions};
+use crate::transaction::{Markers, TransactionConfig, Transactions};
 
 /// The coordinators on this broker.
 pub struct Coordinators {
@@ -93,12 +92,9 @@ impl Coordinators {
     /// Creates the coordinators of a broker that has read nothing yet.
     pub fn new(config: &BrokerConfig, seed: u64) -> Coordinators {
         Coordinators {
-            groups: Groups::new(
-                configs::group_config(config, seed),
-                config.groups.offsets_partitions,
-            ),
+            groups: Groups::new(GroupConfig::new(config, seed), config.groups.offsets_partitions),
             transactions: Transactions::new(
-                configs::transaction_config(config),
+                TransactionConfig::new(config),
                 config.transactions.partitions,
             ),
             concurrent_transactions: ConcurrentTransactions::default(),
@@ -128,11 +124,6 @@ impl Coordinators {
     /// Returns the group coordinator.
     pub fn groups(&self) -> &Groups {
         &self.groups
-    }
-
-    /// Returns the transaction coordinator.
-    pub fn transactions(&self) -> &Transactions {
-        &self.transactions
     }
 
     /// Returns the logs in which this run may have committed an aborted transaction.

@@ -6,7 +6,6 @@ use quipu_base::security::state::{ScramName, ScramSecret};
 use quipu_base::status::ClusterEvent;
 use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_coordinators::group::GroupView;
-use quipu_coordinators::transaction::TransactionView;
 use quipu_log::log::Log;
 use quipu_log::replica::Role;
 use quipu_metadata::cluster::image::MetadataImage;
@@ -156,10 +155,6 @@ impl Broker {
         self.router.coordinators.groups().view()
     }
 
-    /// Returns every transactional id that this broker coordinates.
-    pub fn transactions(&self) -> Vec<TransactionView> {
-        self.router.coordinators.transactions().view()
-    }
 
     /// Returns whether the broker has loaded its state and answers all requests.
     pub fn is_ready(&self) -> bool {

@@ -37,7 +37,7 @@ impl Coordinators {
             filter = Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
         }
 
-        let outcome = self.transactions.list_filtered(node.step.now, to, &request, filter);
+        let outcome = self.transactions.list(node.step.now, to, &request, filter);
         self.carry_out_transactions(node, outcome);
     }
 
@@ -48,8 +48,7 @@ impl Coordinators {
             return;
         };
 
-        let outcome =
-            self.transactions.list_filtered(node.step.now, to, &request, Ok(Some(filter)));
+        let outcome = self.transactions.list(node.step.now, to, &request, Ok(Some(filter)));
         self.carry_out_transactions(node, outcome);
     }
 

@@ -6,6 +6,7 @@ use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
+use quipu_step::authorization::refusals::refusal;
 
 use crate::Coordinators;
 use crate::runtime::node::{Node, Requester};
@@ -28,7 +29,7 @@ impl Coordinators {
 
         let shard = self.groups.shard_of(&request.group_id);
         if let Err(error) = self.check_shard(StateTopic::GroupOffsets, shard) {
-            return node.reply(from.to, crate::group::refusal(&request.into(), error));
+            return node.reply(from.to, refusal(&request.into(), error, ""));
         }
 
         self.write_in_transaction(node, TxnWrite::Offsets(from.clone(), request));
@@ -48,6 +49,6 @@ fn refuse_unknown_ids(node: &mut Node, to: ReplyTo, request: &mut TxnOffsetCommi
     }
 
     let unknown = TxnOffsetCommitRequest { topics, ..Default::default() };
-    let refused = crate::group::refusal(&unknown.into(), ErrorCode::UNKNOWN_TOPIC_ID);
+    let refused = refusal(&unknown.into(), ErrorCode::UNKNOWN_TOPIC_ID, "");
     node.step.replies().amendments.entry(to).or_default().add_answered(refused);
 }

@@ -110,7 +110,7 @@ impl<'a> Reader<'a> {
         first_flexible: i16,
     ) -> Result<(Reader<'a>, i16), Unreadable> {
         let mut r = Reader::new(bytes);
-        let version = r.version()?;
+        let version = r.i16()?;
         if !(0..=newest).contains(&version) {
             return Err(Unreadable::Unknown(version));
         }
@@ -126,10 +126,6 @@ impl<'a> Reader<'a> {
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], Unreadable> {
         self.take(N)?.try_into().map_err(|_| Unreadable::Malformed)
-    }
-
-    pub(crate) fn version(&mut self) -> Result<i16, Unreadable> {
-        Ok(i16::from_be_bytes(self.array()?))
     }
 
     pub(crate) fn i8(&mut self) -> Result<i8, Unreadable> {
@@ -168,11 +164,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn nullable_string(&mut self) -> Result<Option<String>, Unreadable> {
-        let len = if self.flexible {
-            self.compact()?
-        } else {
-            i64::from(i16::from_be_bytes(self.array()?))
-        };
+        let len = if self.flexible { self.compact()? } else { i64::from(self.i16()?) };
         if len < 0 {
             return Ok(None);
         }

@@ -101,6 +101,11 @@ pub trait Replicated {
 pub trait TopicView {
     /// Returns the number of partitions of a topic, or `None` if it does not exist.
     fn partitions(&self, topic: &str) -> Option<i32>;
+
+    /// Returns whether a topic has this partition.
+    fn has_partition(&self, topic: &str, index: i32) -> bool {
+        self.partitions(topic).is_some_and(|count| (0..count).contains(&index))
+    }
 }
 
 /// What the group coordinator needs to know to assign partitions, on behalf of one client.

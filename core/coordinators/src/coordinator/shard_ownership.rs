@@ -76,7 +76,7 @@ impl<S: Replicated + Default> Shards<S> {
 
     /// Returns the earliest deadline of all shards. `of_shard` must be the same in every call.
     pub(crate) fn next_deadline(&self, of_shard: fn(&S) -> Option<Instant>) -> Option<Instant> {
-        *self.deadline.get_or_init(|| self.states().filter_map(of_shard).min())
+        *self.deadline.get_or_init(|| self.all.iter().filter_map(|it| of_shard(&it.state)).min())
     }
 
     /// Returns all shards for one wake. The first one rotates, so that a busy shard does not starve
@@ -121,11 +121,6 @@ impl<S: Replicated + Default> Shards<S> {
     /// Returns whether any shard is loading.
     pub(crate) fn any_loading(&self) -> bool {
         self.all.iter().any(|shard| shard.standing == Standing::Loading)
-    }
-
-    /// Returns the states of all shards. A shard that is led elsewhere has an empty state.
-    pub(crate) fn states(&self) -> impl Iterator<Item = &S> {
-        self.all.iter().map(|shard| &shard.state)
     }
 
     /// Returns the state of a shard.
@@ -192,11 +187,11 @@ pub trait ShardLogs {
 
     /// Notes the end of a shard's log: when the shard is loaded, and before the records or the
     /// marker of each further batch are applied.
-    fn appended(&mut self, _shard: i32, _end: Offset) {}
+    fn appended(&mut self, shard: i32, end: Offset);
 
     /// Notes the high watermark of a shard's log. Requests that only read are answered with the
     /// state at that offset.
-    fn committed(&mut self, _shard: i32, _high_watermark: Offset) {}
+    fn committed(&mut self, shard: i32, high_watermark: Offset);
 
     /// Returns how many records of a shard were skipped because they could not be read. They were
     /// written by a newer broker or for a feature that this one does not have, or are damaged.

@@ -1,6 +1,6 @@
-//! The settings of the group coordinator, with Kafka's defaults.
+//! The settings of the group coordinator.
 
-use quipu_base::config::Settings;
+use quipu_base::config::BrokerConfig;
 use quipu_base::config::group_protocols::ConsumerConfig;
 use quipu_protocol::record::check::DEFAULT_MAX_MESSAGE_BYTES;
 
@@ -50,30 +50,30 @@ pub struct GroupConfig {
 }
 
 impl GroupConfig {
-    /// Returns the most bytes of a record's key and value.
-    pub(crate) fn max_record_bytes(&self) -> usize {
-        self.max_message_bytes.saturating_sub(BATCH_BYTES)
-    }
-}
-
-impl Default for GroupConfig {
-    fn default() -> GroupConfig {
+    /// Returns the configs that a broker starts with.
+    pub(crate) fn new(broker: &BrokerConfig, id_seed: u64) -> GroupConfig {
+        let groups = &broker.groups;
         GroupConfig {
-            min_session_timeout_ms: 6_000,
-            max_session_timeout_ms: 1_800_000,
-            initial_rebalance_delay_ms: 3_000,
-            max_size: i32::MAX as usize,
+            min_session_timeout_ms: groups.min_session_timeout_ms,
+            max_session_timeout_ms: groups.max_session_timeout_ms,
+            initial_rebalance_delay_ms: groups.initial_rebalance_delay_ms,
+            max_size: groups.max_size.max(0) as usize,
+            consumer: groups.consumer.clone(),
             new_member_join_timeout_ms: 300_000,
-            offset_metadata_max_bytes: 4096,
-            offsets_retention_ms: 7 * 24 * 3_600_000,
-            offsets_retention_check_interval_ms: 600_000,
+            offset_metadata_max_bytes: groups.offset_metadata_max_bytes.max(0) as usize,
+            offsets_retention_ms: groups.offsets_retention_ms,
+            offsets_retention_check_interval_ms: groups.offsets_retention_check_ms,
             max_message_bytes: DEFAULT_MAX_MESSAGE_BYTES,
             max_commit_bytes: 16 << 20,
             max_pending_members: 10_000,
             max_groups_per_shard: 20_000,
             clock_is_trusted: true,
-            consumer: ConsumerConfig::new(&Settings::new()),
-            id_seed: 0,
+            id_seed,
         }
+    }
+
+    /// Returns the most bytes of a record's key and value.
+    pub(crate) fn max_record_bytes(&self) -> usize {
+        self.max_message_bytes.saturating_sub(BATCH_BYTES)
     }
 }

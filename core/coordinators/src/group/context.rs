@@ -1,12 +1,12 @@
 //! The context for handling one input in a shard: the time, the shard's timers, and the decision
 //! being built.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use quipu_base::caller::{Client, ReplyTo};
 use quipu_protocol::ids::ConnId;
 use quipu_protocol::quoted::quoted;
-use quipu_protocol::time::Now;
+use quipu_protocol::time::{Instant, Now, Timestamp};
 use quipu_protocol::wire::Response;
 use quipu_protocol::wire::version_flags::VersionFlags;
 
@@ -24,6 +24,7 @@ pub(crate) struct ShardContext<'a> {
     pub shard: i32,
     pub alarms: &'a mut Alarms,
     pub offsets: &'a Offsets,
+    pub histories: &'a mut BTreeMap<Id, History>,
     pub parks: &'a mut Parks,
     pub ids: &'a mut MemberIds,
     pub out: &'a mut Decision,
@@ -78,6 +79,15 @@ impl ShardContext<'_> {
             self.answer(to, response);
         }
     }
+}
+
+/// The last events of a group. They are soft state, and outlast a change of its protocol.
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    /// When the rebalance in progress began, and its first causes.
+    pub rebalance: Option<(Instant, String)>,
+    /// The events, oldest first.
+    pub events: VecDeque<(Timestamp, String)>,
 }
 
 /// The sender of a request, its version, the time, and the topics that the sender sees.

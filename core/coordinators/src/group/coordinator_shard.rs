@@ -10,7 +10,7 @@ use quipu_protocol::wire::messages::list_groups::ListedGroup;
 
 use super::classic::state::State;
 use super::consumer::records::GroupRecord;
-use super::context::ShardContext;
+use super::context::{History, ShardContext};
 use super::offsets::{Offsets, read_committed};
 use super::records::{Id, Key};
 use super::state::Group;
@@ -28,6 +28,8 @@ pub(crate) struct Shard {
     /// All groups, also those that only have committed offsets.
     pub groups: BTreeMap<Id, Group>,
     pub offsets: Offsets,
+    /// The last events of the groups.
+    pub histories: BTreeMap<Id, History>,
     /// The groups that uncommitted records have created, changed or removed, as they were listed
     /// before.
     uncommitted: Uncommitted<Id, Option<ListedGroup>>,
@@ -79,6 +81,7 @@ impl Shard {
     pub(crate) fn tidy(&mut self, group: &str) {
         if !self.offsets.has_any(group) && self.groups.get(group).is_some_and(Group::is_nothing) {
             self.groups.remove(group);
+            self.histories.remove(group);
         }
     }
 }
@@ -206,17 +209,15 @@ pub(crate) fn on_alarm(
         }
         (Alarm::Expiry, _) => *cursor = look_for_expired(groups, cursor.take(), context),
         (_, None) => {}
-        (Alarm::Join { .. }, Some(g)) => g.classic.on_join_alarm(context, &mut g.history),
-        (Alarm::Sync { .. }, Some(g)) => g.classic.on_sync_alarm(context, &mut g.history),
+        (Alarm::Join { .. }, Some(g)) => g.classic.on_join_alarm(context),
+        (Alarm::Sync { .. }, Some(g)) => g.classic.on_sync_alarm(context),
         (Alarm::Session { member, .. }, Some(g)) if g.consumer.is_active() => {
-            g.consumer.session_ended(context, &mut g.history, &member)
+            g.consumer.session_ended(context, &member)
         }
-        (Alarm::Session { member, .. }, Some(g)) => {
-            g.classic.on_session_alarm(context, &mut g.history, &member)
-        }
+        (Alarm::Session { member, .. }, Some(g)) => g.classic.on_session_alarm(context, &member),
         (Alarm::Revocation { member, .. }, Some(g)) => {
             let reason = "it kept partitions beyond its rebalance timeout";
-            g.consumer.dismiss(context, &mut g.history, &member, reason)
+            g.consumer.dismiss(context, &member, reason)
         }
     }
 }

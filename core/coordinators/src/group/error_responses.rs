@@ -6,10 +6,9 @@ use super::classic::answers::{join_refused, sync_refused};
 use super::describe_list_delete::deletion_result;
 
 /// Returns the error response to a request about one group.
-pub(crate) fn refusal(request: &Request, error: ErrorCode) -> Response {
+pub(super) fn refusal(request: &Request, error: ErrorCode) -> Response {
     match request {
         Request::JoinGroup(r) => join_refused(&r.member_id, error).into(),
-        Request::TxnOffsetCommit(r) => refused_offsets(r, error).into(),
         // The other responses repeat nothing of their requests.
         other => taken_back(Response::empty(other.key()), error).expect("a request about a group"),
     }
@@ -32,27 +31,6 @@ pub(super) fn heartbeat_refused(key: ApiKey, code: ErrorCode, why: &str) -> Resp
     }
 
     response
-}
-
-fn refused_offsets(
-    request: &m::txn_offset_commit::TxnOffsetCommitRequest,
-    error_code: ErrorCode,
-) -> m::txn_offset_commit::TxnOffsetCommitResponse {
-    let topics =
-        request.topics.iter().map(|topic| m::txn_offset_commit::TxnOffsetCommitResponseTopic {
-            name: topic.name.clone(),
-            topic_id: topic.topic_id,
-            partitions: topic
-                .partitions
-                .iter()
-                .map(|p| m::txn_offset_commit::TxnOffsetCommitResponsePartition {
-                    partition_index: p.partition_index,
-                    error_code,
-                })
-                .collect(),
-        });
-
-    m::txn_offset_commit::TxnOffsetCommitResponse { topics: topics.collect(), ..Default::default() }
 }
 
 /// Replaces an answer whose records could not be appended or were not committed in time. Returns an

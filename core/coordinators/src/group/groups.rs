@@ -81,13 +81,10 @@ impl Groups {
         self.config.offsets_retention_ms = ms;
     }
 
-    /// Sets the defaults of groups, some of which can be altered while the broker runs.
-    pub fn set_defaults(&mut self, config: &ConsumerConfig) {
-        self.config.consumer.defs = Arc::clone(&config.defs);
-    }
-
-    /// Sets the configs of single groups.
-    pub fn configure(&mut self, overrides: &Arc<GroupOverrides>) {
+    /// Sets the defaults of groups and the configs of single groups. Both can be altered while the
+    /// broker runs.
+    pub fn configure(&mut self, defaults: &ConsumerConfig, overrides: &Arc<GroupOverrides>) {
+        self.config.consumer.defs = Arc::clone(&defaults.defs);
         self.config.consumer.overrides = Arc::clone(overrides);
     }
 
@@ -169,10 +166,7 @@ impl Groups {
     /// it rebalanced.
     pub fn history(&self, group_id: &str) -> Result<Vec<(Timestamp, String)>, ErrorCode> {
         let shard = self.shards.state(self.shards.check(group_id)?);
-        Ok(shard
-            .groups
-            .get(group_id)
-            .map_or_else(Vec::new, |g| g.history.events().cloned().collect()))
+        Ok(shard.histories.get(group_id).map_or_else(Vec::new, |it| it.events.clone().into()))
     }
 
     /// Returns the groups of a shard, and the context for handling one input.
@@ -194,8 +188,10 @@ impl Groups {
         out: &'a mut Decision,
     ) -> (&'a mut BTreeMap<Id, Group>, &'a mut Option<Id>, ShardContext<'a>) {
         let Groups { config, shards, parks, ids, .. } = self;
-        let Shard { groups, offsets, alarms, cursor, .. } = shards.state_mut(shard);
-        (groups, cursor, ShardContext { now, config, shard, alarms, offsets, parks, ids, out })
+        let Shard { groups, offsets, histories, alarms, cursor, .. } = shards.state_mut(shard);
+        let context =
+            ShardContext { now, config, shard, alarms, offsets, histories, parks, ids, out };
+        (groups, cursor, context)
     }
 }
 
@@ -214,14 +210,13 @@ impl Coordinator for Groups {
         for group in groups.values_mut() {
             group.take_over(&mut context);
             if !group.is_empty() {
-                group.history.note(now, "the coordinator has moved here, or has restarted".into());
+                context.note(&group.id, "the coordinator has moved here, or has restarted".into());
             }
 
             offsets::forget_missing(&mut context, &group.id, topics);
             if group.classic.roster.members.len() > context.config.max_size {
                 group.classic.prepare_rebalance(
                     &mut context,
-                    &mut group.history,
                     "the group is larger than group.max.size allows now",
                 );
             }

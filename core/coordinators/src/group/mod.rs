@@ -40,7 +40,6 @@ mod tests;
 
 pub use config::GroupConfig;
 pub(crate) use consumer::heartbeat::MAX_ID_BYTES;
-pub(crate) use error_responses::refusal;
 pub use error_responses::taken_back;
 pub use groups::Groups;
 pub(crate) use heartbeat_requests::group_of;

@@ -167,7 +167,7 @@ impl Groups {
             );
         }
 
-        group.classic.join(&mut context, &mut group.history, join);
+        group.classic.join(&mut context, join);
         if out.records.is_empty() {
             self.shards.state_mut(shard).tidy(&id);
         }
@@ -186,13 +186,7 @@ impl Groups {
                 let answer = group.consumer.classic_sync(&mut context, &r, origin.topics);
                 context.answer(origin.to, answer.unwrap_or_else(sync_refused));
             }
-            Some(group) => group.classic.sync(
-                &mut context,
-                &mut group.history,
-                origin.to,
-                origin.version_flags,
-                r,
-            ),
+            Some(group) => group.classic.sync(&mut context, origin.to, origin.version_flags, r),
             None => context.answer(origin.to, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID)),
         }
     }
@@ -209,9 +203,9 @@ impl Groups {
             Some(group) if group.consumer.is_active() => request
                 .members
                 .into_iter()
-                .map(|one| group.consumer.classic_leave(&mut context, &mut group.history, one))
+                .map(|one| group.consumer.classic_leave(&mut context, one))
                 .collect(),
-            Some(group) => group.classic.leave(&mut context, &mut group.history, request.members),
+            Some(group) => group.classic.leave(&mut context, request.members),
             None => request.members.into_iter().map(unknown_leaver).collect(),
         };
 
@@ -297,7 +291,7 @@ impl Groups {
         let mut after = BTreeSet::new();
         let mut barriers = BTreeSet::new();
         let groups = request.groups.into_iter().map(|mut of_group| {
-            let asked = offsets::asked(&mut of_group);
+            let asked = of_group.topics.take();
             let group_id = of_group.group_id.as_str();
             let found = self.shards.check(group_id).and_then(|shard| {
                 let state = self.shards.state(shard);
@@ -324,10 +318,11 @@ impl Groups {
 
                     (topics, ErrorCode::NONE)
                 }
-                Err(error) => (
-                    offsets::refused(asked, origin.version_flags.fetch_offsets_tells_group_error),
-                    error,
-                ),
+                Err(error) if origin.version_flags.fetch_offsets_tells_group_error => {
+                    (Vec::new(), error)
+                }
+                // Version 1 has only errors per partition, so those are listed (KAFKA-19439).
+                Err(error) => (offsets::fetched(None, asked), error),
             };
 
             m::offset_fetch::OffsetFetchResponseGroup {

@@ -3,6 +3,7 @@
 
 use quipu_base::caller::Client;
 use quipu_base::config::group_protocols::Protocol;
+use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::time::Now;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::consumer_group_describe as consumer;
@@ -15,7 +16,6 @@ use quipu_protocol::wire::messages::share_group_heartbeat::{
 };
 
 use super::consumer::heartbeat::Sender;
-use super::consumer::reconcile::Refusal;
 use super::consumer::records::{Kind, Partitions};
 use super::context::ShardContext;
 use super::groups::Groups;
@@ -28,7 +28,7 @@ pub(crate) const MAX_SHARE_ID_BYTES: usize = 1_000;
 /// Returns the heartbeat of a consumer that says the same, and reports no partitions.
 fn as_consumer(
     request: ShareGroupHeartbeatRequest,
-) -> Result<ConsumerGroupHeartbeatRequest, Refusal> {
+) -> Result<ConsumerGroupHeartbeatRequest, ApiError> {
     let ShareGroupHeartbeatRequest {
         group_id,
         member_id,
@@ -69,7 +69,7 @@ impl Group {
         from: &Client,
         request: ShareGroupHeartbeatRequest,
         topics: &dyn GroupTopics,
-    ) -> Result<ShareGroupHeartbeatResponse, Refusal> {
+    ) -> Result<ShareGroupHeartbeatResponse, ApiError> {
         let sender =
             Sender { from, protocol: Protocol::Share, kind: Some(Kind::Share), process: None };
         let known = self.known_partitions(&request);

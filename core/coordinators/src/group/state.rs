@@ -3,7 +3,6 @@
 use super::classic::state::{ClassicGroup, State};
 use super::consumer::records::Kind;
 use super::consumer::state::ConsumerGroup;
-use super::history::History;
 use super::records::Id;
 
 /// A group. Each protocol has a part with its own state. The methods of `Group` are those that
@@ -14,7 +13,6 @@ pub(crate) struct Group {
     pub classic: ClassicGroup,
     /// If this is active, `classic` is empty.
     pub consumer: ConsumerGroup,
-    pub history: History,
 }
 
 impl Group {
@@ -22,7 +20,6 @@ impl Group {
         Group {
             classic: ClassicGroup::new(id.clone()),
             consumer: ConsumerGroup::new(id.clone()),
-            history: History::new(id.clone()),
             id,
         }
     }

@@ -8,12 +8,9 @@ use quipu_protocol::ids::{BrokerId, LogId};
 use crate::Coordinators;
 use crate::coordinator::TopicView;
 
-/// The topics in the metadata.
-pub(crate) struct Topics<'a>(pub(crate) &'a MetadataImage);
-
-impl TopicView for Topics<'_> {
+impl TopicView for MetadataImage {
     fn partitions(&self, topic: &str) -> Option<i32> {
-        self.0.topic(topic).map(|t| t.partitions.len() as i32)
+        self.topic(topic).map(|t| t.partitions.len() as i32)
     }
 }
 

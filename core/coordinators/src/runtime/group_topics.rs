@@ -16,7 +16,7 @@ pub(crate) struct TopicsFor<'a> {
 
 impl TopicView for TopicsFor<'_> {
     fn partitions(&self, topic: &str) -> Option<i32> {
-        Some(self.metadata.image().topic(topic)?.partitions.len() as i32)
+        TopicView::partitions(self.metadata.image(), topic)
     }
 }
 

@@ -86,8 +86,7 @@ impl Coordinators {
 
             self.groups.limit_records((limit as usize * factor).min(LARGEST_RECORD));
         }
-        self.groups.set_defaults(&metadata.config().groups.consumer);
-        self.groups.configure(metadata.image().group_configs());
+        self.groups.configure(&metadata.config().groups.consumer, metadata.image().group_configs());
 
         let topics = TopicsFor { metadata, client: &from.client };
         self.groups.handle(

@@ -3,7 +3,6 @@
 pub(crate) mod commit_links;
 pub(crate) mod commit_queues;
 pub(crate) mod concurrent_transactions;
-pub(crate) mod configs;
 pub(crate) mod coordinator_lookup;
 pub(crate) mod decisions;
 pub(crate) mod group_topics;

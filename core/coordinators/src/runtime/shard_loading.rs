@@ -17,10 +17,9 @@ use quipu_step::step_context::StepContext;
 
 use crate::Coordinators;
 use crate::coordinator::{Coordinator, CoordinatorRecord, ShardLogs};
-use crate::group::Groups;
-use crate::runtime::coordinator_lookup::Topics;
+use crate::group::{GroupConfig, Groups};
 use crate::runtime::node::Node;
-use crate::runtime::{configs, share_state};
+use crate::runtime::share_state;
 use crate::share::coordinator::ShareCoordinator;
 
 /// The shortest pause before a failed load is retried.
@@ -197,7 +196,7 @@ impl Coordinators {
 
         match topic {
             StateTopic::GroupOffsets => {
-                let config = configs::group_config(metadata.config(), self.seed);
+                let config = GroupConfig::new(metadata.config(), self.seed);
                 self.groups = Groups::new(config, count);
             }
             StateTopic::ShareState => self.share_state = ShareCoordinator::new(count),
@@ -250,12 +249,11 @@ impl Coordinators {
     fn shard_loaded(&mut self, node: &mut Node, log: LogId) {
         let Some(topic) = state_topic(node.replicas, log) else { return };
         node.replicas.shard_loaded(log);
-        self.groups.set_defaults(&node.metadata.config().groups.consumer);
-        self.groups.configure(node.metadata.image().group_configs());
+        let image = node.metadata.image();
+        self.groups.configure(&node.metadata.config().groups.consumer, image.group_configs());
 
         let coordinator = self.of(topic);
-        let decision =
-            coordinator.loaded(node.step.now, log.partition, &Topics(node.metadata.image()));
+        let decision = coordinator.loaded(node.step.now, log.partition, image);
         let shards = coordinator.shard_logs();
         let loaded = &node.replicas[log].log;
         shards.appended(log.partition, loaded.end());

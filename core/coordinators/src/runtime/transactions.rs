@@ -10,7 +10,6 @@ use quipu_step::peer::commit_details::CommitDetails;
 use crate::Coordinators;
 use crate::peer_requests::broker_requests::{self, RequestPurpose};
 use crate::runtime::concurrent_transactions::TransactionRequest;
-use crate::runtime::coordinator_lookup::Topics;
 use crate::runtime::node::{Node, Requester};
 use crate::runtime::{commit_links, marker_requests, producer_ids, stale_commits};
 use crate::transaction::{Id, Markers, Outcome, Partitions};
@@ -65,7 +64,6 @@ impl Coordinators {
 
         let transactions = &mut self.transactions;
         let now = node.step.now;
-        let topics = Topics(node.metadata.image());
         match request {
             Request::InitProducerId(r) => {
                 let safeguards = node.metadata.image().safeguards();
@@ -73,7 +71,7 @@ impl Coordinators {
                 transactions.init_producer_id(now, to, version_flags, r)
             }
             Request::AddPartitionsToTxn(r) => {
-                transactions.add_partitions_to_txn(now, to, version_flags, r, &topics)
+                transactions.add_partitions_to_txn(now, to, version_flags, r, node.metadata.image())
             }
             Request::AddOffsetsToTxn(r) => {
                 let shard = self.groups.shard_of(&r.group_id);

@@ -17,11 +17,11 @@ use quipu_protocol::wire::messages::add_partitions_to_txn::{
 use quipu_protocol::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
 use quipu_protocol::wire::{ErrorCode, Request as Api, Response};
 use quipu_replicas::{Refusals, Replicas};
+use quipu_step::authorization::refusals::refusal;
 use quipu_step::interface::Produce;
 use quipu_step::request_context::RequestContext;
 
 use crate::Coordinators;
-use crate::group::refusal;
 use crate::peer_requests::broker_requests::RequestPurpose;
 use crate::runtime::node::{Node, Requester};
 use crate::runtime::unverified_writes::{TopicPartition, TransactionCheck, TxnWrite, Verification};
@@ -91,7 +91,7 @@ impl Coordinators {
     fn ask_coordinator(&mut self, node: &mut Node, write: TxnWrite, attempts: u32) {
         let question = match &write {
             TxnWrite::Produce(_, produce) => question_about_records(node, produce),
-            TxnWrite::Offsets(_, request) => self.question_about_offsets(node, request),
+            TxnWrite::Offsets(_, request) => Some(self.question_about_offsets(node, request)),
         };
         let Some(question) = question else {
             return self.finish_write(node, write, &Refusals::new());
@@ -117,10 +117,10 @@ impl Coordinators {
         &self,
         node: &Node,
         request: &TxnOffsetCommitRequest,
-    ) -> Option<TransactionCheck> {
+    ) -> TransactionCheck {
         let producer = (ProducerId(request.producer_id), request.producer_epoch);
         let partitions = [self.offsets_place(node, &request.group_id, producer.0)].into();
-        Some(TransactionCheck { producer, partitions })
+        TransactionCheck { producer, partitions }
     }
 
     fn offsets_place(
@@ -204,8 +204,8 @@ impl Coordinators {
                 node.replicas.append_records(context, node.metadata, produce, refused);
             }
             TxnWrite::Offsets(from, request) => match refused.values().next() {
-                Some((code, _)) => {
-                    node.reply(from.to, refusal(&request.into(), offsets_error(*code)))
+                Some((code, why)) => {
+                    node.reply(from.to, refusal(&request.into(), offsets_error(*code), why))
                 }
                 None => self.offset_request(node, &from, request.into()),
             },

@@ -135,11 +135,10 @@ pub(crate) fn missing(
     topics: &[AddPartitionsToTxnTopic],
     known: &dyn TopicView,
 ) -> Option<Vec<AddPartitionsToTxnTopicResult>> {
-    let exists = |name: &str, index: i32| {
-        known.partitions(name).is_some_and(|count| (0..count).contains(&index))
-    };
-    let all_exist = topics.iter().all(|t| t.partitions.iter().all(|index| exists(&t.name, *index)));
-    let error = |name: &str, index: i32| match exists(name, index) {
+    let all_exist = topics
+        .iter()
+        .all(|t| t.partitions.iter().all(|index| known.has_partition(&t.name, *index)));
+    let error = |name: &str, index: i32| match known.has_partition(name, index) {
         true => ErrorCode::OPERATION_NOT_ATTEMPTED,
         false => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
     };

@@ -1,5 +1,6 @@
-//! The settings of the transaction coordinator, with Kafka's defaults.
+//! The settings of the transaction coordinator.
 
+use quipu_base::config::BrokerConfig;
 use quipu_protocol::ids::ProducerId;
 use quipu_protocol::record::check::DEFAULT_MAX_MESSAGE_BYTES;
 
@@ -39,19 +40,13 @@ pub struct TransactionConfig {
 }
 
 impl TransactionConfig {
-    /// Returns the most bytes of a record's key and value.
-    pub(crate) fn max_record_bytes(&self) -> usize {
-        self.max_message_bytes.saturating_sub(BATCH_BYTES)
-    }
-}
-
-impl Default for TransactionConfig {
-    fn default() -> TransactionConfig {
+    /// Returns the configs that a broker starts with.
+    pub(crate) fn new(broker: &BrokerConfig) -> TransactionConfig {
         TransactionConfig {
-            max_timeout_ms: 900_000,
-            abort_interval_ms: 10_000,
-            id_expiration_ms: 7 * 24 * 3_600_000,
-            expiry_interval_ms: 3_600_000,
+            max_timeout_ms: broker.transactions.max_timeout_ms,
+            abort_interval_ms: broker.transactions.abort_interval_ms,
+            id_expiration_ms: broker.transactions.id_expiration_ms,
+            expiry_interval_ms: broker.transactions.expiry_interval_ms,
             max_message_bytes: DEFAULT_MAX_MESSAGE_BYTES,
             marker_retry_ms: 100,
             max_ids_per_shard: 100_000,
@@ -59,5 +54,10 @@ impl Default for TransactionConfig {
             clock_is_trusted: true,
             first_trusted_producer_id: ProducerId(0),
         }
+    }
+
+    /// Returns the most bytes of a record's key and value.
+    pub(crate) fn max_record_bytes(&self) -> usize {
+        self.max_message_bytes.saturating_sub(BATCH_BYTES)
     }
 }

@@ -2,6 +2,8 @@
 
 use quipu_protocol::wire::{ErrorCode, Response, messages as m};
 
+use super::list;
+
 /// Returns a failed InitProducerId response.
 pub(crate) fn init_failed(error_code: ErrorCode) -> m::init_producer_id::InitProducerIdResponse {
     m::init_producer_id::InitProducerIdResponse {
@@ -31,12 +33,7 @@ pub fn taken_back(mut answer: Response, error: ErrorCode) -> Option<Response> {
             };
         }
         Response::DescribeTransactions(r) => r.transaction_states.iter_mut().for_each(|state| {
-            let transactional_id = std::mem::take(&mut state.transactional_id);
-            *state = m::describe_transactions::TransactionState {
-                error_code: error,
-                transactional_id,
-                ..Default::default()
-            };
+            *state = list::refused(std::mem::take(&mut state.transactional_id), error);
         }),
         Response::AddPartitionsToTxn(r) => {
             let batched = r.results_by_transaction.iter_mut().flat_map(|t| &mut t.topic_results);

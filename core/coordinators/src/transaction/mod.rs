@@ -40,7 +40,6 @@ mod send_markers;
 mod shard;
 mod state;
 mod timers;
-mod view;
 
 #[cfg(test)]
 mod tests;
@@ -53,4 +52,3 @@ pub use error_responses::taken_back;
 pub(crate) use records::Id;
 pub use shard::Markers;
 pub use state::{Partitions, Producer, Verdict};
-pub use view::TransactionView;

@@ -61,7 +61,7 @@ pub(crate) fn removed(id: &str) -> CoordinatorRecord {
 /// Parses the key of a record.
 pub(crate) fn read_key(bytes: &Bytes) -> Result<String, Unreadable> {
     let mut r = Reader::new(bytes);
-    match r.version()? {
+    match r.i16()? {
         KEY => r.string(),
         other => Err(Unreadable::Unknown(other)),
     }

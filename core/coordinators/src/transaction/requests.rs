@@ -215,16 +215,6 @@ impl Transactions {
         out
     }
 
-    /// Handles ListTransactions in one go.
-    pub fn list(
-        &self,
-        now: Now,
-        to: impl Into<ReplyTo>,
-        request: &ListTransactionsRequest,
-    ) -> Outcome {
-        self.list_filtered(now, to.into(), request, self.id_filter(request))
-    }
-
     /// Returns the filter for the pattern of a request. An empty pattern is no filter.
     pub(crate) fn id_filter(
         &self,
@@ -238,7 +228,7 @@ impl Transactions {
     }
 
     /// Answers ListTransactions. While a shard is loading, the list would be incomplete.
-    pub(crate) fn list_filtered(
+    pub(crate) fn list(
         &self,
         now: Now,
         to: ReplyTo,

@@ -10,7 +10,6 @@ use super::answers::{join_refused, joined};
 use super::members::{Member, member_bytes};
 use super::state::{ClassicGroup, State};
 use crate::group::context::ShardContext;
-use crate::group::history::History;
 use crate::group::records::Id;
 use crate::group::timers::Alarm;
 
@@ -82,9 +81,7 @@ impl Join {
             session_timeout_ms: self.session_timeout_ms,
             protocols: self.protocols.clone(),
             is_new: true,
-            joining: None,
-            syncing: None,
-            owes_sync: false,
+            ..Member::default()
         }
     }
 }
@@ -96,27 +93,22 @@ pub(crate) fn start_of(text: &str) -> String {
 
 impl ClassicGroup {
     /// Handles a JoinGroup request (`classicGroupJoinToClassicGroup`).
-    pub(crate) fn join(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-        join: Join,
-    ) {
+    pub(crate) fn join(&mut self, context: &mut ShardContext<'_>, join: Join) {
         if let Err(error) = self.has_room(context, &join) {
             let id = Id::from(join.member_id.as_str());
             self.roster.pending.remove(&id);
-            self.remove(context, history, &id, "the group is full");
+            self.remove(context, &id, "the group is full");
             join.refuse(context, "", error);
-            self.complete_join_if_all_in(context, history);
+            self.complete_join_if_all_in(context);
         } else if !self.speaks_with(&join) {
             let id = join.member_id.clone();
             join.refuse(context, &id, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         } else if !join.member_id.is_empty() {
-            self.join_again(context, history, join);
+            self.join_again(context, join);
         } else if let Some(instance) = join.instance.clone() {
-            self.join_static(context, history, join, &instance);
+            self.join_static(context, join, &instance);
         } else {
-            self.join_dynamic(context, history, join);
+            self.join_dynamic(context, join);
         }
     }
 
@@ -165,10 +157,10 @@ impl ClassicGroup {
     /// Adds a new dynamic member. From JoinGroup version 4 on, the client first gets a member id
     /// and must join again with it (KIP-394). So a client that loses the responses does not fill
     /// the group with unused members.
-    fn join_dynamic(&mut self, context: &mut ShardContext<'_>, history: &mut History, join: Join) {
+    fn join_dynamic(&mut self, context: &mut ShardContext<'_>, join: Join) {
         let id = Id::from(context.ids.next(&join.client_id, context.now.mono));
         if !join.version_flags.join_needs_member_id {
-            self.add_member(context, history, join, id);
+            self.add_member(context, join, id);
         } else if self.roster.pending.len() >= context.config.max_pending_members {
             join.refuse(context, "", ErrorCode::COORDINATOR_NOT_AVAILABLE);
         } else {
@@ -179,25 +171,19 @@ impl ClassicGroup {
         }
     }
 
-    fn join_static(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-        join: Join,
-        instance: &Id,
-    ) {
+    fn join_static(&mut self, context: &mut ShardContext<'_>, join: Join, instance: &Id) {
         let id = Id::from(context.ids.next(instance, context.now.mono));
         match self.roster.of_instance(instance).cloned() {
-            Some(old) => self.replace_static(context, history, join, &old, &id),
-            None => self.add_member(context, history, join, id),
+            Some(old) => self.replace_static(context, join, &old, &id),
+            None => self.add_member(context, join, id),
         }
     }
 
     /// Handles a JoinGroup request with a known member id (`classicGroupJoinExistingMember`).
-    fn join_again(&mut self, context: &mut ShardContext<'_>, history: &mut History, join: Join) {
+    fn join_again(&mut self, context: &mut ShardContext<'_>, join: Join) {
         let id = Id::from(join.member_id.as_str());
         if join.instance.is_none() && self.roster.pending.contains(&id) {
-            return self.add_member(context, history, join, id);
+            return self.add_member(context, join, id);
         }
         if let Err(error) = self.roster.check(&id, join.instance.as_deref()) {
             return join.refuse(context, &id, error);
@@ -207,7 +193,7 @@ impl ClassicGroup {
         let leads = self.roster.is_leader(&id);
         match self.state {
             State::Empty => join.refuse(context, &id, ErrorCode::UNKNOWN_MEMBER_ID),
-            State::PreparingRebalance => self.update_member(context, history, join, &id, "joins"),
+            State::PreparingRebalance => self.update_member(context, join, &id, "joins"),
             // The member did not get the response, or is a follower that joins again. The
             // generation stays.
             State::CompletingRebalance if unchanged => context.answer(join.to, joined(self, &id)),
@@ -215,21 +201,15 @@ impl ClassicGroup {
             // The leader joins again when something outside the group has changed, such as the
             // partitions of a topic.
             State::Stable if leads => {
-                self.update_member(context, history, join, &id, "the leader, joins again")
+                self.update_member(context, join, &id, "the leader, joins again")
             }
             State::CompletingRebalance | State::Stable => {
-                self.update_member(context, history, join, &id, "joins with other metadata");
+                self.update_member(context, join, &id, "joins with other metadata");
             }
         }
     }
 
-    fn add_member(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-        join: Join,
-        id: Id,
-    ) {
+    fn add_member(&mut self, context: &mut ShardContext<'_>, join: Join, id: Id) {
         if let Some(initial) = &mut self.initial {
             initial.extend = true;
         }
@@ -242,25 +222,18 @@ impl ClassicGroup {
         // A longer timeout applies instead of its session timeout.
         let alarm = Alarm::Session { group: self.id.clone(), member: id.clone() };
         context.alarm(alarm, context.config.new_member_join_timeout_ms);
-        history.rebalance_begins(
-            context.now,
+        context.rebalance_begins(
+            &self.id,
             &join.explain(format!("member {id} at {} joined", join.client_host)),
         );
-        self.rebalance(context, history, "a member is new");
+        self.rebalance(context, "a member is new");
     }
 
-    fn update_member(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-        join: Join,
-        id: &Id,
-        what: &str,
-    ) {
+    fn update_member(&mut self, context: &mut ShardContext<'_>, join: Join, id: &Id, what: &str) {
         let reason = join.explain(format!("member {id} {what}"));
         self.renew_member(context, &join, id);
         self.wait_for_join(context, &join, id);
-        self.rebalance(context, history, &reason);
+        self.rebalance(context, &reason);
     }
 
     /// Updates an existing member from a JoinGroup request.

@@ -5,7 +5,6 @@ use quipu_protocol::wire::messages::leave_group::{MemberIdentity, MemberResponse
 
 use super::state::ClassicGroup;
 use crate::group::context::ShardContext;
-use crate::group::history::History;
 use crate::group::records::Id;
 use crate::group::timers::Alarm;
 
@@ -14,19 +13,16 @@ impl ClassicGroup {
     pub(crate) fn leave(
         &mut self,
         context: &mut ShardContext<'_>,
-        history: &mut History,
         leaving: Vec<MemberIdentity>,
     ) -> Vec<MemberResponse> {
         let before = self.roster.members.len();
-        let answers: Vec<MemberResponse> = leaving
-            .into_iter()
-            .map(|identity| self.leave_one(context, history, identity))
-            .collect();
+        let answers: Vec<MemberResponse> =
+            leaving.into_iter().map(|identity| self.leave_one(context, identity)).collect();
 
         if self.roster.members.len() < before {
-            self.after_removal(context, history, "members left");
+            self.rebalance(context, "members left");
         } else if answers.iter().any(|a| a.error_code == ErrorCode::NONE) {
-            self.complete_join_if_all_in(context, history);
+            self.complete_join_if_all_in(context);
         }
 
         answers
@@ -35,7 +31,6 @@ impl ClassicGroup {
     fn leave_one(
         &mut self,
         context: &mut ShardContext<'_>,
-        history: &mut History,
         leaving: MemberIdentity,
     ) -> MemberResponse {
         let error_code = match self.who_leaves(&leaving) {
@@ -44,7 +39,7 @@ impl ClassicGroup {
                 if self.roster.pending.remove(&id) {
                     context.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id });
                 } else {
-                    self.remove(context, history, &id, &reason[..reason.floor_char_boundary(255)]);
+                    self.remove(context, &id, &reason[..reason.floor_char_boundary(255)]);
                 }
                 ErrorCode::NONE
             }

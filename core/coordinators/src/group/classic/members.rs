@@ -9,7 +9,7 @@ use crate::group::records::Id;
 
 /// The current state of a member. This is soft state; the stored part is in the group's last
 /// record.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Member {
     /// `group.instance.id` of a static member (KIP-345).
     pub instance: Option<Id>,

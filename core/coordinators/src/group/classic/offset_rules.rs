@@ -68,7 +68,7 @@ impl ClassicGroup {
     /// Returns the topics that members read (`ClassicGroup.validateOffsetDelete`).
     pub(crate) fn topics_in_use(&self) -> Result<InUse<'_>, ErrorCode> {
         if self.state == State::Empty {
-            return Ok(InUse::None);
+            return Ok(InUse::Topics(BTreeSet::new()));
         }
         if self.roster.protocol_type.as_deref() != Some(subscription::CONSUMER) {
             return Err(ErrorCode::NON_EMPTY_GROUP);

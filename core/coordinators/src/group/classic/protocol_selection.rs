@@ -4,18 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::group::classic::members::{Member, Roster};
-
-impl Member {
-    fn speaks(&self, protocol: &str) -> bool {
-        self.protocols.iter().any(|(name, _)| name == protocol)
-    }
-}
+use crate::group::classic::members::Roster;
 
 impl Roster {
+    /// Returns whether all members support a protocol.
+    fn all_speak(&self, protocol: &str) -> bool {
+        self.members.values().all(|member| member.metadata(Some(protocol)).is_some())
+    }
+
     /// Returns whether one of these protocols is supported by all members.
     pub(crate) fn shares(&self, protocols: &[(String, Bytes)]) -> bool {
-        protocols.iter().any(|(name, _)| self.members.values().all(|m| m.speaks(name)))
+        protocols.iter().any(|(name, _)| self.all_speak(name))
     }
 
     /// Selects the protocol of the next generation: of those that all members support, the one that
@@ -24,8 +23,7 @@ impl Roster {
     pub(crate) fn select_protocol(&self) -> Option<String> {
         let first = self.members.values().next()?;
         let names = first.protocols.iter().map(|(name, _)| name.as_str());
-        let shared: BTreeSet<&str> =
-            names.filter(|name| self.members.values().all(|m| m.speaks(name))).collect();
+        let shared: BTreeSet<&str> = names.filter(|name| self.all_speak(name)).collect();
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
 
         for member in self.members.values() {

@@ -7,36 +7,25 @@ use super::answers::{join_refused, joined, sync_refused};
 use super::members::Member;
 use super::state::{ClassicGroup, Initial, State};
 use crate::group::context::ShardContext;
-use crate::group::history::History;
 use crate::group::records::{Id, group_stored};
 use crate::group::timers::Alarm;
 
 impl ClassicGroup {
     /// Starts a rebalance, or completes the one in progress if possible
     /// (`maybePrepareRebalanceOrCompleteJoin`).
-    pub(crate) fn rebalance(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-        reason: &str,
-    ) {
+    pub(crate) fn rebalance(&mut self, context: &mut ShardContext<'_>, reason: &str) {
         if self.state == State::PreparingRebalance {
-            self.complete_join_if_all_in(context, history);
+            self.complete_join_if_all_in(context);
         } else {
-            self.prepare_rebalance(context, history, reason);
+            self.prepare_rebalance(context, reason);
         }
     }
 
     /// Starts a rebalance. From now on, members must join again.
-    pub(crate) fn prepare_rebalance(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-        reason: &str,
-    ) {
+    pub(crate) fn prepare_rebalance(&mut self, context: &mut ShardContext<'_>, reason: &str) {
         // A member that has joined or left is the more exact cause.
-        if !history.is_rebalancing() {
-            history.rebalance_begins(context.now, reason);
+        if !context.is_rebalancing(&self.id) {
+            context.rebalance_begins(&self.id, reason);
         }
 
         if self.state == State::CompletingRebalance {
@@ -52,9 +41,9 @@ impl ClassicGroup {
         self.state = State::PreparingRebalance;
 
         if was_empty {
-            self.begin_initial(context, history);
+            self.begin_initial(context);
         } else if self.roster.all_joined() {
-            self.complete_join(context, history);
+            self.complete_join(context);
         } else {
             context.alarm(self.join_alarm(), self.roster.rebalance_timeout_ms());
         }
@@ -62,11 +51,11 @@ impl ClassicGroup {
 
     /// Delays the first rebalance of an empty group. More members are likely to join soon, and each
     /// would cause another rebalance.
-    fn begin_initial(&mut self, context: &mut ShardContext<'_>, history: &mut History) {
+    fn begin_initial(&mut self, context: &mut ShardContext<'_>) {
         let delay_ms = context.config.initial_rebalance_delay_ms.max(0);
         let remaining_ms = self.roster.rebalance_timeout_ms().saturating_sub(delay_ms).max(0);
         if delay_ms == 0 {
-            self.complete_join(context, history);
+            self.complete_join(context);
         } else {
             self.initial = Some(Initial { remaining_ms, extend: false });
             context.alarm(self.join_alarm(), delay_ms);
@@ -74,7 +63,7 @@ impl ClassicGroup {
     }
 
     /// Handles the end of the join time.
-    pub(crate) fn on_join_alarm(&mut self, context: &mut ShardContext<'_>, history: &mut History) {
+    pub(crate) fn on_join_alarm(&mut self, context: &mut ShardContext<'_>) {
         if self.state != State::PreparingRebalance {
             return;
         }
@@ -85,28 +74,24 @@ impl ClassicGroup {
                 *initial = Initial { remaining_ms: initial.remaining_ms - delay_ms, extend: false };
                 context.alarm(self.join_alarm(), delay_ms);
             }
-            _ => self.complete_join(context, history),
+            _ => self.complete_join(context),
         }
     }
 
     /// Completes the join phase if all members have joined, but not before the initial delay is
     /// over.
-    pub(crate) fn complete_join_if_all_in(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-    ) {
+    pub(crate) fn complete_join_if_all_in(&mut self, context: &mut ShardContext<'_>) {
         if self.state == State::PreparingRebalance
             && self.initial.is_none()
             && self.roster.all_joined()
         {
-            self.complete_join(context, history);
+            self.complete_join(context);
         }
     }
 
     /// Completes the join phase. Members that have not joined are removed, except static ones,
     /// which stay until their sessions time out.
-    fn complete_join(&mut self, context: &mut ShardContext<'_>, history: &mut History) {
+    fn complete_join(&mut self, context: &mut ShardContext<'_>) {
         context.alarms.cancel(&self.join_alarm());
         self.initial = None;
         let absent = |m: &Member| m.joining.is_none() && m.instance.is_none();
@@ -119,11 +104,11 @@ impl ClassicGroup {
             .collect();
 
         for id in late {
-            self.remove(context, history, &id, "did not rejoin within the rebalance timeout");
+            self.remove(context, &id, "did not rejoin within the rebalance timeout");
         }
 
         if self.roster.members.is_empty() {
-            self.become_empty(context, history);
+            self.become_empty(context);
         } else if self.elect() {
             self.begin_generation(context);
         } else {
@@ -146,11 +131,11 @@ impl ClassicGroup {
         true
     }
 
-    fn become_empty(&mut self, context: &mut ShardContext<'_>, history: &mut History) {
+    fn become_empty(&mut self, context: &mut ShardContext<'_>) {
         self.next_generation();
         self.protocol = None;
         self.state = State::Empty;
-        history.rebalance_ends(context, 0);
+        context.rebalance_ends(&self.id, 0);
         let stored = self.to_store(context.now.wall, |_| Default::default());
         context.record(group_stored(&self.id, &stored));
     }
@@ -186,7 +171,7 @@ impl ClassicGroup {
 
     /// Handles the end of the sync time: removes the members that have not requested their
     /// assignment (KAFKA-12890).
-    pub(crate) fn on_sync_alarm(&mut self, context: &mut ShardContext<'_>, history: &mut History) {
+    pub(crate) fn on_sync_alarm(&mut self, context: &mut ShardContext<'_>) {
         if !matches!(self.state, State::CompletingRebalance | State::Stable) {
             return;
         }
@@ -195,40 +180,18 @@ impl ClassicGroup {
         let owing: Vec<Id> = owing.map(|(id, _)| id.clone()).collect();
         if !owing.is_empty() {
             for id in &owing {
-                self.remove(context, history, id, "did not sync within the rebalance timeout");
+                self.remove(context, id, "did not sync within the rebalance timeout");
             }
-            self.prepare_rebalance(context, history, "members did not sync");
-        }
-    }
-
-    /// Continues or starts a rebalance after members were removed.
-    pub(crate) fn after_removal(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-        reason: &str,
-    ) {
-        match self.state {
-            State::Stable | State::CompletingRebalance => {
-                self.prepare_rebalance(context, history, reason)
-            }
-            State::PreparingRebalance => self.complete_join_if_all_in(context, history),
-            State::Empty => {}
+            self.prepare_rebalance(context, "members did not sync");
         }
     }
 
     /// Removes a member. Its waiting requests are answered with UNKNOWN_MEMBER_ID, so that it joins
     /// again if it is alive.
-    pub(crate) fn remove(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-        id: &Id,
-        reason: &str,
-    ) {
+    pub(crate) fn remove(&mut self, context: &mut ShardContext<'_>, id: &Id, reason: &str) {
         context.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id.clone() });
         let Some(member) = self.roster.remove(id) else { return };
-        history.rebalance_begins(context.now, &format!("member {id} left: {reason}"));
+        context.rebalance_begins(&self.id, &format!("member {id} left: {reason}"));
 
         if let Some(parked) = member.joining {
             let answer = join_refused("", ErrorCode::UNKNOWN_MEMBER_ID);

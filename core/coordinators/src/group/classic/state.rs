@@ -9,9 +9,10 @@ use crate::group::records::{Id, StoredGroup, StoredMember};
 use crate::group::timers::Alarm;
 
 /// The state of a group (Kafka: `ClassicGroupState`). A group that does not exist is Dead.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum State {
     /// The group has no members.
+    #[default]
     Empty,
     /// Members are joining.
     PreparingRebalance,
@@ -44,7 +45,7 @@ pub(crate) struct Initial {
 
 /// A group with the classic protocol (Kafka: `ClassicGroup`). `stored` is hard state: it results
 /// from the log. The other fields are soft state, which is rebuilt from it after a failover.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ClassicGroup {
     pub id: Id,
     /// The generation that was stored last.
@@ -58,15 +59,7 @@ pub(crate) struct ClassicGroup {
 
 impl ClassicGroup {
     pub(crate) fn new(id: Id) -> ClassicGroup {
-        ClassicGroup {
-            id,
-            stored: None,
-            state: State::Empty,
-            initial: None,
-            generation: 0,
-            protocol: None,
-            roster: Roster::default(),
-        }
+        ClassicGroup { id, ..ClassicGroup::default() }
     }
 
     /// Forgets a group that was deleted, or upgraded to the consumer protocol.
@@ -157,9 +150,6 @@ fn resumed(stored: &StoredMember, protocol: &str) -> Member {
         rebalance_timeout_ms: stored.rebalance_timeout_ms,
         session_timeout_ms: stored.session_timeout_ms,
         protocols: vec![(protocol.to_owned(), stored.subscription.clone())],
-        is_new: false,
-        joining: None,
-        syncing: None,
-        owes_sync: false,
+        ..Member::default()
     }
 }

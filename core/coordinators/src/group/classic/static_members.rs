@@ -10,7 +10,6 @@ use super::state::{ClassicGroup, State};
 use super::subscription;
 use crate::group::classic::members::Roster;
 use crate::group::context::ShardContext;
-use crate::group::history::History;
 use crate::group::records::{Id, StoredGroup, group_stored};
 use crate::group::timers::Alarm;
 
@@ -20,7 +19,6 @@ impl ClassicGroup {
     pub(crate) fn replace_static(
         &mut self,
         context: &mut ShardContext<'_>,
-        history: &mut History,
         join: Join,
         old: &Id,
         new: &Id,
@@ -35,7 +33,7 @@ impl ClassicGroup {
         member.client_id.clone_from(&join.client_id);
         member.client_host.clone_from(&join.client_host);
         self.heard_of(context, new);
-        history.note(context.now, join.explain(format!("member {old} came back as {new}")));
+        context.note(&self.id, join.explain(format!("member {old} came back as {new}")));
 
         if self.state == State::Stable
             && let Some(stored) = self.kept_assignment(context, old, new)
@@ -53,10 +51,10 @@ impl ClassicGroup {
                 "a static member came back while its assignment was awaited"
             }
             State::PreparingRebalance | State::Empty => {
-                return self.complete_join_if_all_in(context, history);
+                return self.complete_join_if_all_in(context);
             }
         };
-        self.prepare_rebalance(context, history, reason);
+        self.prepare_rebalance(context, reason);
     }
 
     /// Fences the old member id: its waiting requests fail. Otherwise two clients could continue as

@@ -11,7 +11,6 @@ use quipu_protocol::wire::version_flags::VersionFlags;
 use super::answers::{sync_refused, synced};
 use super::state::{ClassicGroup, State};
 use crate::group::context::ShardContext;
-use crate::group::history::History;
 use crate::group::records::{Id, group_stored};
 
 impl ClassicGroup {
@@ -19,7 +18,6 @@ impl ClassicGroup {
     pub(crate) fn sync(
         &mut self,
         context: &mut ShardContext<'_>,
-        history: &mut History,
         to: ReplyTo,
         version_flags: VersionFlags,
         request: SyncGroupRequest,
@@ -43,7 +41,7 @@ impl ClassicGroup {
             State::CompletingRebalance => {
                 self.wait_for_sync(context, to, &id);
                 if self.roster.is_leader(&id) {
-                    self.assign(context, history, request.assignments);
+                    self.assign(context, request.assignments);
                 }
             }
             State::Stable => {
@@ -97,7 +95,6 @@ impl ClassicGroup {
     fn assign(
         &mut self,
         context: &mut ShardContext<'_>,
-        history: &mut History,
         assignments: Vec<SyncGroupRequestAssignment>,
     ) {
         let shares: BTreeMap<String, Bytes> =
@@ -112,21 +109,17 @@ impl ClassicGroup {
                 record.bytes(),
             );
 
-            history.note(
-                context.now,
+            context.note(
+                &self.id,
                 format!("the assignment needs {} bytes, more than a record", record.bytes()),
             );
             self.answer_syncs(context, |_, _| sync_refused(ErrorCode::UNKNOWN_SERVER_ERROR));
-            return self.prepare_rebalance(
-                context,
-                history,
-                "the assignment is too large to be stored",
-            );
+            return self.prepare_rebalance(context, "the assignment is too large to be stored");
         }
 
         context.record(record);
         self.state = State::Stable;
-        history.rebalance_ends(context, self.roster.members.len());
+        context.rebalance_ends(&self.id, self.roster.members.len());
         self.answer_syncs(context, |group, id| synced(group, share(id)));
     }
 }

@@ -17,7 +17,6 @@ use crate::group::classic::join::{Join, start_of};
 use crate::group::classic::members::Member;
 use crate::group::classic::subscription::CONSUMER;
 use crate::group::context::ShardContext;
-use crate::group::history::History;
 use crate::group::state::Group;
 
 /// Returns the metadata of a classic member and the partitions that it reports, or `None` if it is
@@ -153,7 +152,6 @@ impl ConsumerGroup {
     pub(crate) fn classic_leave(
         &mut self,
         context: &mut ShardContext<'_>,
-        history: &mut History,
         leaving: m::leave_group::MemberIdentity,
     ) -> m::leave_group::MemberResponse {
         let m::leave_group::MemberIdentity { member_id, group_instance_id, reason } = leaving;
@@ -166,12 +164,7 @@ impl ConsumerGroup {
             self.member(&id, group_instance_id.as_deref()).err().unwrap_or(ErrorCode::NONE);
 
         if error_code.is_none() {
-            self.dismiss(
-                context,
-                history,
-                &id,
-                &start_of(reason.as_deref().unwrap_or("LeaveGroup")),
-            );
+            self.dismiss(context, &id, &start_of(reason.as_deref().unwrap_or("LeaveGroup")));
         }
 
         m::leave_group::MemberResponse { member_id, group_instance_id, error_code }
@@ -208,9 +201,9 @@ impl Group {
         }
 
         self.check_room(context, &id, &metadata).map_err(|(code, _)| code)?;
-        self.consumer.admit(context, &mut self.history, &id, metadata);
-        self.consumer.refresh(context, &mut self.history, &id, topics);
-        self.consumer.reconcile(context, &mut self.history, &id, Some(&owned), 0);
+        self.consumer.admit(context, &id, metadata);
+        self.consumer.refresh(context, &id, topics);
+        self.consumer.reconcile(context, &id, Some(&owned), 0);
         self.consumer.renew_session(context, &id);
 
         // The same timer waits for its SyncGroup.
@@ -237,7 +230,7 @@ impl Group {
     ) -> Result<(), ErrorCode> {
         self.consumer.check_generation(&r.member_id, &r.group_instance_id, r.generation_id)?;
         self.consumer.renew_session(context, &r.member_id);
-        self.consumer.refresh(context, &mut self.history, &r.member_id, topics);
+        self.consumer.refresh(context, &r.member_id, topics);
         if self.consumer.next_assignment(&r.member_id, Some(&Partitions::new()), 0).is_some() {
             self.consumer.await_revocation(context, &r.member_id);
         } else if !(context.config.consumer.downgrades && self.downgrade(context, topics)) {

@@ -3,6 +3,7 @@
 
 use quipu_base::caller::Client;
 use quipu_base::config::group_protocols::Protocol;
+use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::consumer_group_heartbeat::{
@@ -10,14 +11,12 @@ use quipu_protocol::wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatResponse as Answer, TopicPartitions,
 };
 
-use super::reconcile::Refusal;
 use super::records::{CurrentAssignment, GroupRecord, Kind, MemberMetadata, Partitions, by_topic};
 use super::regex::RegexScan;
 use super::state::{AWAY, ConsumerGroup};
 use crate::coordinator::GroupTopics;
 use crate::group::classic::join::start_of;
 use crate::group::context::ShardContext;
-use crate::group::history::History;
 use crate::group::state::Group;
 use crate::group::streams::topology::Process;
 
@@ -44,7 +43,7 @@ pub(crate) fn unknown_member(member: &str, group: &str) -> String {
     format!("Member {} is not a member of group {}.", quoted(member), quoted(group))
 }
 
-fn validate(context: &ShardContext<'_>, r: &Heartbeat) -> Result<(), Refusal> {
+fn validate(context: &ShardContext<'_>, r: &Heartbeat) -> Result<(), ApiError> {
     let joins = r.member_epoch == JOINS;
     let assignors = &context.config.consumer.assignors;
     let why = match () {
@@ -127,7 +126,7 @@ impl Group {
         sender: Sender<'_>,
         mut r: Heartbeat,
         topics: &dyn GroupTopics,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<Answer, ApiError> {
         let Sender { from, protocol, kind, process } = sender;
         validate(context, &r)?;
         self.check_kind(context, protocol, kind.as_ref())?;
@@ -150,7 +149,7 @@ impl Group {
         let epoch = r.member_epoch;
         let is_full = is_full(&r);
         if epoch < JOINS {
-            return Ok(self.consumer.take_leave(context, &mut self.history, id, epoch));
+            return Ok(self.consumer.take_leave(context, id, epoch));
         }
 
         let known = self.consumer.members.get(&id).map(|member| &member.metadata);
@@ -159,12 +158,12 @@ impl Group {
             scan.map_err(|why| (ErrorCode::INVALID_REGULAR_EXPRESSION, why.to_string()))?;
             self.check_room(context, &id, &metadata)?;
             kind.map_or(Ok(()), |kind| self.upgrade(context, kind, topics))?;
-            self.consumer.admit(context, &mut self.history, &id, metadata);
+            self.consumer.admit(context, &id, metadata);
         }
 
-        self.consumer.refresh(context, &mut self.history, &id, topics);
+        self.consumer.refresh(context, &id, topics);
         let records = context.out.records.len();
-        self.consumer.reconcile(context, &mut self.history, &id, owned.as_ref(), epoch);
+        self.consumer.reconcile(context, &id, owned.as_ref(), epoch);
         self.consumer.renew_session(context, &id);
 
         let has_changed = is_full
@@ -195,7 +194,7 @@ impl Group {
         context: &ShardContext<'_>,
         id: &str,
         metadata: &MemberMetadata,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let protocol = self.consumer.protocol();
         let members = self.consumer.members.len().max(self.classic.roster.members.len());
         let most = context.config.consumer.max_size[protocol as usize];
@@ -256,12 +255,11 @@ impl ConsumerGroup {
     fn take_leave(
         &mut self,
         context: &mut ShardContext<'_>,
-        history: &mut History,
         id: String,
         member_epoch: i32,
     ) -> Answer {
         if member_epoch == LEAVES {
-            self.dismiss(context, history, &id, "it closed or unsubscribed");
+            self.dismiss(context, &id, "it closed or unsubscribed");
         } else {
             let assigned = self.members[&id].assignment.assigned.clone();
             let away = CurrentAssignment { epoch: AWAY, assigned, ..CurrentAssignment::default() };
@@ -269,7 +267,7 @@ impl ConsumerGroup {
             self.store(context, GroupRecord::CurrentAssignment(id.clone(), Some(away)));
 
             let event = format!("static member {id} is away, and keeps its partitions");
-            history.note(context.now, event);
+            context.note(&self.id, event);
         }
 
         Answer { member_id: Some(id), member_epoch, ..Default::default() }

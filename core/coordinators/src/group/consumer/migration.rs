@@ -6,12 +6,12 @@
 //! tombstones of the old one.
 
 use quipu_base::config::group_protocols::Protocol;
+use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::consumer_protocol::decode_assignment;
 
 use super::classic_members::{encoded, member_metadata, with_ids};
-use super::reconcile::Refusal;
 use super::records::{CurrentAssignment, GroupRecord, Kind, Partitions};
 use super::state::{ConsumerMember, Target};
 use crate::coordinator::GroupTopics;
@@ -29,7 +29,7 @@ impl Group {
         context: &ShardContext<'_>,
         protocol: Protocol,
         kind: Option<&Kind>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let own = self.consumer.protocol();
         let is_new = self.is_nothing() && !context.offsets.has_any(&self.id);
         let name = if self.consumer.is_active() { own.name() } else { "classic" };
@@ -65,7 +65,7 @@ impl Group {
         context: &mut ShardContext<'_>,
         kind: Kind,
         topics: &dyn GroupTopics,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let members = match self.classic.state {
             State::Empty => Vec::new(),
             _ if !context.config.consumer.upgrades => {
@@ -117,8 +117,8 @@ impl Group {
         self.consumer.store(context, GroupRecord::Epoch(Some(self.classic.generation.max(1))));
         if self.classic.stored.is_some() {
             context.record(group_removed(&self.id));
-            self.history.note(
-                context.now,
+            context.note(
+                &self.id,
                 format!("the group uses the {} protocol now", self.consumer.protocol().name()),
             );
         }
@@ -196,7 +196,6 @@ impl Group {
         if self.classic.state == State::Stable {
             self.classic.prepare_rebalance(
                 context,
-                &mut self.history,
                 "only classic members are left, and their assignor takes over",
             );
         }

@@ -16,7 +16,7 @@ pub(super) mod describe;
 pub(super) mod heartbeat;
 mod migration;
 mod offset_rules;
-pub(super) mod reconcile;
+mod reconcile;
 pub(super) mod records;
 mod regex;
 pub(super) mod state;

@@ -2,17 +2,12 @@
 //! `CurrentAssignmentBuilder`).
 
 use quipu_base::config::group_protocols::Protocol;
-use quipu_protocol::wire::ErrorCode;
 
 use super::records::{CurrentAssignment, GroupRecord, Kind, MemberMetadata, Partition, Partitions};
 use super::state::{ConsumerGroup, Target};
 use crate::group::context::ShardContext;
-use crate::group::history::History;
 use crate::group::streams::tasks::both;
 use crate::group::timers::Alarm;
-
-/// An error code and its message.
-pub(crate) type Refusal = (ErrorCode, String);
 
 impl ConsumerGroup {
     /// Adds a record to the decision, and applies it at once.
@@ -26,7 +21,6 @@ impl ConsumerGroup {
     pub(super) fn admit(
         &mut self,
         context: &mut ShardContext<'_>,
-        history: &mut History,
         id: &str,
         metadata: MemberMetadata,
     ) {
@@ -46,14 +40,13 @@ impl ConsumerGroup {
         match &before {
             None => self.outdate(
                 context,
-                history,
                 &format!(
                     "member {id} of client '{}' at {} joined",
                     metadata.client_id, metadata.client_host
                 ),
             ),
             Some(known) if differs(&known.metadata, &metadata) => {
-                self.outdate(context, history, &format!("member {id} changed its subscription"))
+                self.outdate(context, &format!("member {id} changed its subscription"))
             }
             Some(_) => {}
         }
@@ -63,7 +56,7 @@ impl ConsumerGroup {
             self.target.partitions.extend(target.map(|own| (id.to_owned(), own)));
             self.forget_member(context, &old);
             self.store(context, GroupRecord::CurrentAssignment(id.into(), Some(before.assignment)));
-            history.note(context.now, format!("member {old} came back as {id}"));
+            context.note(&self.id, format!("member {old} came back as {id}"));
         }
 
         self.delay_first_target(context);
@@ -107,7 +100,6 @@ impl ConsumerGroup {
     pub(super) fn reconcile(
         &mut self,
         context: &mut ShardContext<'_>,
-        history: &mut History,
         id: &str,
         owned: Option<&Partitions>,
         known: i32,
@@ -120,7 +112,7 @@ impl ConsumerGroup {
 
         self.store(context, GroupRecord::CurrentAssignment(id.into(), Some(next)));
         if self.is_stable() {
-            history.rebalance_ends(context, self.members.len());
+            context.rebalance_ends(&self.id, self.members.len());
         }
     }
 
@@ -151,35 +143,23 @@ impl ConsumerGroup {
         );
     }
 
-    pub(crate) fn session_ended(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-        id: &str,
-    ) {
+    pub(crate) fn session_ended(&mut self, context: &mut ShardContext<'_>, id: &str) {
         self.dismiss(
             context,
-            history,
             id,
             &format!("session timeout of {} ms", self.session_ms(context, id)),
         );
     }
 
     /// Removes a member, if it is one.
-    pub(crate) fn dismiss(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-        id: &str,
-        reason: &str,
-    ) {
+    pub(crate) fn dismiss(&mut self, context: &mut ShardContext<'_>, id: &str, reason: &str) {
         if self.members.contains_key(id) {
             self.forget_member(context, id);
-            self.outdate(context, history, &format!("member {id} left: {reason}"));
+            self.outdate(context, &format!("member {id} left: {reason}"));
             if self.members.is_empty() {
                 self.target = Target::default();
                 self.emptied = Some(context.now.wall);
-                history.rebalance_ends(context, 0);
+                context.rebalance_ends(&self.id, 0);
             }
         }
     }

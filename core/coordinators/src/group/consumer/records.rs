@@ -145,7 +145,7 @@ impl GroupRecord {
     ) -> Result<Option<(String, GroupRecord)>, Unreadable> {
         let mut key = Reader::new(&stored.key);
         let kind @ (KIND_KEY | EPOCH_KEY | MEMBER_METADATA_KEY | CURRENT_ASSIGNMENT_KEY) =
-            key.version()?
+            key.i16()?
         else {
             return Ok(None);
         };

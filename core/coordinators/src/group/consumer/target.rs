@@ -13,7 +13,6 @@ use super::state::{ConsumerGroup, ConsumerMember};
 use crate::coordinator::GroupTopics;
 use crate::group::config::GroupConfig;
 use crate::group::context::ShardContext;
-use crate::group::history::History;
 use crate::group::streams::assignor;
 use crate::group::streams::layout::Layout;
 
@@ -26,22 +25,16 @@ type Sizes = BTreeMap<String, (TopicId, i32)>;
 
 impl ConsumerGroup {
     /// Notes why the target must be computed again.
-    pub(super) fn outdate(
-        &mut self,
-        context: &ShardContext<'_>,
-        history: &mut History,
-        cause: &str,
-    ) {
+    pub(super) fn outdate(&mut self, context: &mut ShardContext<'_>, cause: &str) {
         self.target.is_outdated = true;
         self.target.version = None;
-        history.rebalance_begins(context.now, cause);
+        context.rebalance_begins(&self.id, cause);
     }
 
     /// Looks for changed topics on behalf of a member, and computes the target if that is due.
     pub(super) fn refresh(
         &mut self,
         context: &mut ShardContext<'_>,
-        history: &mut History,
         member: &str,
         topics: &dyn GroupTopics,
     ) {
@@ -63,23 +56,18 @@ impl ConsumerGroup {
 
         let is_current = target.version == Some(topics.version());
         if !is_current && context.now.mono >= target.not_before {
-            self.compute_target(context, history, topics);
+            self.compute_target(context, topics);
         }
     }
 
-    fn compute_target(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        history: &mut History,
-        topics: &dyn GroupTopics,
-    ) {
+    fn compute_target(&mut self, context: &mut ShardContext<'_>, topics: &dyn GroupTopics) {
         let (sizes, next) = self.compute(&self.id, context.config, topics);
         let longest_ms =
             context.config.consumer.number(&self.id, self.protocol(), "assignment.interval.ms");
         let moves = next.iter().any(|(id, own)| own != self.target_of(id));
 
         if moves && !self.target.is_outdated {
-            self.outdate(context, history, &what_changed(&self.target.topics, &sizes));
+            self.outdate(context, &what_changed(&self.target.topics, &sizes));
         }
 
         if self.target.is_outdated {

@@ -4,7 +4,6 @@ use quipu_protocol::time::{Now, Timestamp};
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::offset_commit as oc;
 
-use super::exists;
 use super::records::{Committed, offset_committed};
 use crate::coordinator::TopicView;
 use crate::group::context::ShardContext;
@@ -26,7 +25,7 @@ pub(crate) fn commit(
     let expires = expiry(context.now, request.retention_time_ms);
     let mut room = context.config.max_commit_bytes;
     let mut decide = |topic: &str, p: oc::OffsetCommitRequestPartition| {
-        if !exists(topics, topic, p.partition_index) {
+        if !topics.has_partition(topic, p.partition_index) {
             return ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
         }
         if let Err(error) = verdict {

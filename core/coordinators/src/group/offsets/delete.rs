@@ -5,15 +5,12 @@ use std::collections::BTreeSet;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::offset_delete as od;
 
-use super::exists;
 use super::records::offset_removed;
 use crate::coordinator::TopicView;
 use crate::group::context::ShardContext;
 
 /// The topics that the members of a group read.
 pub(crate) enum InUse<'a> {
-    /// The group has no members.
-    None,
     /// Members may read any topic.
     All,
     /// Members read these topics.
@@ -23,7 +20,6 @@ pub(crate) enum InUse<'a> {
 impl InUse<'_> {
     fn contains(&self, topic: &str) -> bool {
         match self {
-            InUse::None => false,
             InUse::All => true,
             InUse::Topics(topics) => topics.contains(topic),
         }
@@ -41,7 +37,7 @@ pub(crate) fn delete(
     let group = request.group_id;
     let known = offsets.places(&group);
     let mut delete = |topic: &str, partition: i32| {
-        if !exists(topics, topic, partition) {
+        if !topics.has_partition(topic, partition) {
             return ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
         } else if in_use.contains(topic) {
             return ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC;
@@ -74,7 +70,7 @@ pub(crate) fn remove_all(context: &mut ShardContext<'_>, group: &str) {
 
 /// Deletes the offsets of a group in topics and partitions that do not exist.
 pub(crate) fn forget_missing(context: &mut ShardContext<'_>, group: &str, topics: &dyn TopicView) {
-    remove_if(context, group, |topic, partition| !exists(topics, topic, partition));
+    remove_if(context, group, |topic, partition| !topics.has_partition(topic, partition));
 }
 
 fn remove_if(context: &mut ShardContext<'_>, group: &str, matches: impl Fn(&str, i32) -> bool) {

@@ -10,34 +10,21 @@ use super::records::Committed;
 /// The offset of a partition without a committed offset.
 const NO_OFFSET: i64 = -1;
 
-/// The requested partitions by topic, or `None` for all that have a committed offset.
-pub(crate) type RequestedPartitions = Option<Vec<(String, Vec<i32>)>>;
-
-/// Takes the requested partitions out of a request for one group.
-pub(crate) fn asked(request: &mut of::OffsetFetchRequestGroup) -> RequestedPartitions {
-    let topics = request.topics.take()?;
-    Some(topics.into_iter().map(|t| (t.name, t.partition_indexes)).collect())
-}
-
-/// Returns the committed offsets of a group. A group without any is no error
-/// (`OffsetMetadataManager.fetchOffsets`).
+/// Returns the committed offsets of a group: those `asked` for, or else all. A group without any is
+/// no error (`OffsetMetadataManager.fetchOffsets`).
 pub(crate) fn fetched(
     offsets: Option<&ByTopic>,
-    asked: RequestedPartitions,
+    asked: Option<Vec<of::OffsetFetchRequestTopics>>,
 ) -> Vec<of::OffsetFetchResponseTopics> {
     let Some(asked) = asked else {
         return offsets.map_or_else(Vec::new, all_offsets);
     };
 
-    let topics = asked.into_iter().map(|(name, partitions)| {
-        let known = offsets.and_then(|all| all.get(&name));
-        let partitions =
-            partitions.into_iter().map(|p| partition(p, known.and_then(|o| o.get(&p))));
-        of::OffsetFetchResponseTopics {
-            partitions: partitions.collect(),
-            name,
-            ..Default::default()
-        }
+    let topics = asked.into_iter().map(|topic| {
+        let known = offsets.and_then(|all| all.get(&topic.name));
+        let found = |index: i32| partition(index, known.and_then(|of| of.get(&index)));
+        let partitions = topic.partition_indexes.into_iter().map(found).collect();
+        of::OffsetFetchResponseTopics { name: topic.name, partitions, ..Default::default() }
     });
 
     topics.collect()
@@ -88,13 +75,4 @@ fn partition(
         metadata: Some(committed.map_or_else(String::new, |c| c.metadata.clone())),
         error_code: ErrorCode::NONE,
     }
-}
-
-/// Returns the topics in the response for a group that is refused. Version 1 has only errors per
-/// partition, so the partitions must be listed there (KAFKA-19439).
-pub(crate) fn refused(
-    asked: RequestedPartitions,
-    beside: bool,
-) -> Vec<of::OffsetFetchResponseTopics> {
-    if beside { Vec::new() } else { fetched(None, asked) }
 }

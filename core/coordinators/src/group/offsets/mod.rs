@@ -23,14 +23,13 @@ use pending::PendingOffsets;
 use quipu_protocol::ids::ProducerId;
 
 use super::records::Id;
-use crate::coordinator::TopicView;
 use crate::coordinator::uncommitted::Uncommitted;
 
 pub use clamp::OffsetClamp;
 pub(crate) use commit::commit;
 pub(crate) use delete::{InUse, delete, forget_missing, remove_all};
 pub(crate) use expiry::{Since, expire};
-pub(crate) use fetch::{asked, fetched, hide_unstable, refused};
+pub(crate) use fetch::{fetched, hide_unstable};
 pub(crate) use records::{Committed, offset_removed, read_committed};
 pub(crate) use txn_commit::{as_commit, as_txn_response};
 
@@ -171,9 +170,4 @@ impl Offsets {
             self.committed.remove(group);
         }
     }
-}
-
-/// Returns whether a topic has this partition.
-fn exists(topics: &dyn TopicView, topic: &str, partition: i32) -> bool {
-    topics.partitions(topic).is_some_and(|count| (0..count).contains(&partition))
 }

@@ -102,7 +102,7 @@ pub(crate) fn group_removed(group: &str) -> CoordinatorRecord {
 /// Parses the key of a record.
 pub(crate) fn read_key(bytes: &Bytes) -> Result<Key, Unreadable> {
     let mut r = Reader::new(bytes);
-    match r.version()? {
+    match r.i16()? {
         0 | OFFSET_KEY => {
             Ok(Key::Offset { group: r.string()?, topic: r.string()?, partition: r.i32()? })
         }

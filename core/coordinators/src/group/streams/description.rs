@@ -1,6 +1,7 @@
 //! Descriptions of topologies (KIP-1331). The coordinator keeps them in memory only, and asks a
 //! member for one that it lacks (Kafka: `InMemoryTopologyDescriptionPlugin`).
 
+use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::streams_group_describe::DescribedGroup;
@@ -8,7 +9,6 @@ use quipu_protocol::wire::messages::streams_group_topology_description_update::{
     StreamsGroupTopologyDescriptionUpdateRequest, TopologyDescription, TopologyDescriptionNode,
 };
 
-use crate::group::consumer::reconcile::Refusal;
 use crate::group::consumer::state::ConsumerGroup;
 use crate::group::context::ShardContext;
 
@@ -40,7 +40,7 @@ impl ConsumerGroup {
     pub(crate) fn update_description(
         &mut self,
         request: StreamsGroupTopologyDescriptionUpdateRequest,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let Some(topology) = self.topology().filter(|_| self.is_active()) else {
             let why = format!("There is no streams group '{}'.", quoted(&request.group_id));
             return Err((ErrorCode::GROUP_ID_NOT_FOUND, why));

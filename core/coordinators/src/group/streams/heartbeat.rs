@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_base::caller::Client;
 use quipu_base::config::group_protocols::Protocol;
+use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::mix::mix;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::consumer_group_heartbeat::{
@@ -23,7 +24,6 @@ use super::tasks::{Role, split};
 use super::topology::{Process, Subtopology, Topology, by_key};
 use crate::coordinator::GroupTopics;
 use crate::group::consumer::heartbeat::{JOINS, Sender, unknown_member};
-use crate::group::consumer::reconcile::Refusal;
 use crate::group::consumer::records::{Kind, Partitions, by_topic};
 use crate::group::consumer::state::ConsumerGroup;
 use crate::group::context::ShardContext;
@@ -33,7 +33,7 @@ use crate::group::state::Group;
 const CREATION_MS: i32 = 500;
 
 /// Takes out of a request what only a join has.
-fn take_join(r: &mut Heartbeat) -> Result<(Option<Topology>, Option<Process>), Refusal> {
+fn take_join(r: &mut Heartbeat) -> Result<(Option<Topology>, Option<Process>), ApiError> {
     let joins = r.member_epoch == JOINS;
     if r.member_id.is_empty() || r.topology.is_some() != joins {
         return Err((
@@ -60,7 +60,7 @@ fn take_join(r: &mut Heartbeat) -> Result<(Option<Topology>, Option<Process>), R
 fn as_consumer(
     r: Heartbeat,
     topology: &Topology,
-) -> Result<ConsumerGroupHeartbeatRequest, Refusal> {
+) -> Result<ConsumerGroupHeartbeatRequest, ApiError> {
     let owned = |role: Role, tasks: Vec<TaskIds>| {
         tasks.into_iter().filter_map(move |TaskIds { subtopology_id, partitions }| {
             let at = topology.parts.binary_search_by(|part| part.id.cmp(&subtopology_id)).ok()?;
@@ -105,7 +105,7 @@ impl Group {
         version_flags: VersionFlags,
         mut r: Heartbeat,
         topics: &dyn GroupTopics,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<Answer, ApiError> {
         let (sent, process) = take_join(&mut r)?;
         let topology = sent.as_ref().or(self.consumer.topology()).ok_or_else(|| {
             (ErrorCode::UNKNOWN_MEMBER_ID, unknown_member(&r.member_id, &self.id))
@@ -129,8 +129,7 @@ impl Group {
         let beat = self.consumer_heartbeat(context, sender, request, topics)?;
 
         if shuts_down && !self.is_empty() && self.consumer.target.streams.shutdown_by.is_none() {
-            self.history
-                .note(context.now, format!("member {member_id} asked all members to shut down"));
+            context.note(&self.id, format!("member {member_id} asked all members to shut down"));
             self.consumer.target.streams.shutdown_by = Some(member_id.clone());
         }
 

@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quipu_base::caller::{Caller, Client};
+use quipu_base::config::BrokerConfig;
 use quipu_protocol::ids::{ConnId, ProducerId, TopicId};
 use quipu_protocol::time::{Instant, Now, Timestamp};
 use quipu_protocol::wire::by_id::newest_version;
@@ -428,5 +429,11 @@ pub(super) fn commit(group: &str, id: &str, generation: i32) -> oc::OffsetCommit
             ..Default::default()
         }],
         ..Default::default()
+    }
+}
+
+impl Default for GroupConfig {
+    fn default() -> GroupConfig {
+        GroupConfig::new(&BrokerConfig::default(), 0)
     }
 }

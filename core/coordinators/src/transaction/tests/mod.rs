@@ -11,6 +11,7 @@ mod timeouts;
 use std::collections::BTreeMap;
 
 use quipu_base::caller::Caller;
+use quipu_base::config::BrokerConfig;
 use quipu_protocol::ids::{ConnId, ProducerId};
 use quipu_protocol::time::{Instant, Now, Timestamp};
 use quipu_protocol::wire::messages::add_partitions_to_txn as ap;
@@ -244,4 +245,10 @@ pub(super) fn topic(name: &str, partitions: &[i32]) -> ap::AddPartitionsToTxnTop
 pub(super) fn next(response: &EndTxnResponse) -> Producer {
     assert_eq!(response.error_code, ErrorCode::NONE);
     Producer { id: ProducerId(response.producer_id), epoch: response.producer_epoch }
+}
+
+impl Default for TransactionConfig {
+    fn default() -> TransactionConfig {
+        TransactionConfig::new(&BrokerConfig::default())
+    }
 }

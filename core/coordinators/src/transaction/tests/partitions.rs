@@ -161,7 +161,8 @@ fn transactions_are_listed_by_state_producer_duration_and_id() {
     w.producer("z");
     let mut list = |request: ListTransactionsRequest| {
         let to = w.caller();
-        let outcome = w.transactions.list(w.now, to, &request);
+        let filter = w.transactions.id_filter(&request);
+        let outcome = w.transactions.list(w.now, to.into(), &request, filter);
         let Response::ListTransactions(response) = &outcome.decision.replies[0].response else {
             panic!()
         };
