@@ -31,7 +31,6 @@ use crate::phase::{Phase, Phases};
 use crate::reused_buffer;
 use crate::sends::Sends;
 use crate::shell::Shell;
-use crate::stats::{Stats, add};
 
 /// The most searches by time that run in the remote storage at once. Each holds a block.
 const REMOTE_LOOKUPS: usize = 16;
@@ -152,10 +151,6 @@ impl Driver {
         self.peers.get().expect("a node alone has nothing to say to others")
     }
 
-    pub(crate) fn stats(&self) -> &Stats {
-        &self.shell.stats
-    }
-
     /// Returns the current rules for checking batches.
     pub(crate) fn rules(&self) -> Arc<Rules> {
         Arc::clone(&self.rules.read().expect("no panic under this lock"))
@@ -183,7 +178,6 @@ impl Driver {
         let broken = BrokenUnlessDone(&self.phases);
         let mut carried = CARRIED.take();
         let after = self.step_all(inputs, &mut carried);
-        add(&self.stats().drives, 1);
 
         carried.lanes.drain(..).for_each(|lane| self.lanes[lane.0 as usize].ring());
 

@@ -33,11 +33,10 @@ mod sends;
 mod shared_meter;
 mod shell;
 mod slow_clients;
-mod socket_writes;
 pub mod stats;
 pub mod traffic;
 
-use quipu_transport::rt;
+use quipu_transport::{rt, socket_writes};
 
 pub use limits::Limits;
 pub use node::{CannotListen, ListenerOptions, Node, NodeOptions, Ports, Refused};

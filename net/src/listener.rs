@@ -98,7 +98,7 @@ impl AcceptedClient {
         let shell = &self.driver.shell;
         let ip = self.peer.ip();
         let client = Client { host: ip.to_string(), ..Client::default() };
-        let wait_ms = shell.quotas.connection(shell.clock.mono(), &client);
+        let wait_ms = shell.quotas.meter().connection(shell.clock.mono(), &client);
         if wait_ms.is_none() {
             add(&shell.stats.connections_refused, 1);
             let what = format_args!(
@@ -119,7 +119,6 @@ impl AcceptedClient {
             return;
         }
 
-        add(&shell.stats.connections_accepted, 1);
         shell.stats.connections_open.fetch_add(1, Relaxed);
 
         // The state of a login is large, and is not kept for the life of the connection.

@@ -8,6 +8,7 @@ use quipu_base::health::observations::Observations;
 use quipu_base::health::problem::Problem;
 use quipu_coordinators::group::{GroupCursor, GroupOffsets};
 use quipu_coordinators::share::coordinator::ShareProgress;
+use quipu_core::broker::Broker;
 use quipu_core::broker::metrics::{ClientPush, PartitionMetrics, Summary};
 use quipu_transport::rt;
 
@@ -35,7 +36,7 @@ impl Monitor {
 
     /// Returns the counters of the shell.
     pub fn stats(&self) -> &Stats {
-        self.0.stats()
+        &self.0.shell.stats
     }
 
     /// Returns the counters of the links to other brokers.
@@ -65,25 +66,28 @@ impl Monitor {
 
     /// Reads all partitions of the cluster, ordered by topic name and index.
     pub fn partitions(&self) -> Vec<PartitionMetrics> {
-        let mut all = Vec::new();
-        loop {
-            let page = self.0.read(|broker| broker.partition_metrics(all.last(), PAGE));
-            if page.is_empty() {
-                return all;
-            }
-            all.extend(page);
-            rt::pause(PAUSE);
-        }
+        self.pages(usize::MAX, |broker, last| broker.partition_metrics(last, PAGE))
     }
 
     /// Reads how far the share groups are whose state this node stores, until about `limit`
     /// partitions are read.
     pub fn share_groups(&self, limit: usize) -> Vec<ShareProgress> {
-        let mut all = Vec::<ShareProgress>::new();
+        self.pages::<ShareProgress>(limit, |broker, last| {
+            broker.share_progress(last.map(|it| &it.of), PAGE)
+        })
+    }
+
+    /// Reads the newest metrics of the clients that push theirs to this node.
+    pub fn client_pushes(&self) -> Vec<Arc<ClientPush>> {
+        self.pages(usize::MAX, |broker, last| broker.client_pushes(last.map(Arc::as_ref), PAGE))
+    }
+
+    /// Reads page after page, each after the last item so far, until about `limit` items are read.
+    fn pages<T>(&self, limit: usize, page_after: impl Fn(&Broker, Option<&T>) -> Vec<T>) -> Vec<T> {
+        let mut all = Vec::new();
 
         while all.len() < limit {
-            let after = all.last().map(|last| &last.of);
-            let page = self.0.read(|broker| broker.share_progress(after, PAGE));
+            let page = self.0.read(|broker| page_after(broker, all.last()));
             if page.is_empty() {
                 break;
             }
@@ -93,20 +97,6 @@ impl Monitor {
         }
 
         all
-    }
-
-    /// Reads the newest metrics of the clients that push theirs to this node.
-    pub fn client_pushes(&self) -> Vec<Arc<ClientPush>> {
-        let mut all = Vec::new();
-        loop {
-            let page =
-                self.0.read(|broker| broker.client_pushes(all.last().map(Arc::as_ref), PAGE));
-            if page.is_empty() {
-                return all;
-            }
-            all.extend(page);
-            rt::pause(PAUSE);
-        }
     }
 
     /// Reads the groups that this node coordinates, until about `limit` groups and offsets are

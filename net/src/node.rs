@@ -32,7 +32,6 @@ use crate::phase::Phase;
 use crate::remote::storage::RemoteStorage;
 use crate::shell::Shell;
 use crate::slow_clients::{self, SlowClient};
-use crate::stats::Stats;
 
 /// The longest time that a stopping node waits for clients to get their responses after everything
 /// is on disk, and then for its last messages to other brokers.
@@ -144,7 +143,7 @@ pub(crate) async fn bind_for_peers(at: SocketAddr) -> io::Result<Listener> {
 /// of a running broker that has the same ports.
 pub struct Ports {
     listeners: Vec<BoundListener>,
-    /// The port for other brokers. `None` for a single broker, or if the port is to be bound later.
+    /// The port for other brokers. `None` for a single broker.
     peers: Option<Listener>,
 }
 
@@ -185,26 +184,14 @@ impl Node {
         dirs: impl Into<LogDirs<D>>,
         found: Recovered,
     ) -> io::Result<Node> {
-        let ports = Ports { listeners: bind(&options.listeners).await?, peers: None };
-        Node::start_at(ports, options, dirs, found).await
-    }
-
-    /// Starts a broker as [`Node::start`] does, on ports that were bound with the same options.
-    ///
-    /// # Errors
-    /// Fails if the log directory fails during the start.
-    pub async fn start_at<D: Disk>(
-        ports: Ports,
-        options: NodeOptions,
-        dirs: impl Into<LogDirs<D>>,
-        found: Recovered,
-    ) -> io::Result<Node> {
+        let ports = Ports::bind(&options).await?;
         let storage = NodeStorage::new(dirs.into(), &options.config);
 
         Node::start_on(ports, options, storage, found).await
     }
 
-    /// Starts a broker as [`Node::start_at`] does, on storage that was made for the same configs.
+    /// Starts a broker as [`Node::start`] does, on ports and storage that were made for the same
+    /// options.
     ///
     /// The future is boxed, so that it is compiled and optimized in this package, and not in the
     /// caller's.
@@ -258,15 +245,17 @@ impl Node {
 
         if !is_alone {
             let why = "quipu.voters is set, but there is no address to listen at for other brokers";
-            let listen = options
-                .peer_listen
+            let (listener, listen) = peers
+                .zip(options.peer_listen)
                 .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, why))?;
             let seed = me.incarnation;
             let limits = PeerLimits::default();
             let security = options.peer_security;
 
-            node.link(peers, PeerOptions { me, listen, addresses: voters, seed, limits, security })
-                .await?;
+            node.link(
+                listener,
+                PeerOptions { me, listen, addresses: voters, seed, limits, security },
+            )?;
         }
 
         for store in storage.stores {
@@ -307,11 +296,7 @@ impl Node {
 
     /// Listens for other brokers and begins to connect to them. Their messages go to the machine at
     /// once, in order.
-    async fn link(&self, bound: Option<Listener>, options: PeerOptions) -> io::Result<()> {
-        let listener = match bound {
-            Some(listener) => listener,
-            None => bind_for_peers(options.listen).await?,
-        };
+    fn link(&self, listener: Listener, options: PeerOptions) -> io::Result<()> {
         let driver = Arc::clone(&self.driver);
         let deliver = move |from, event| match event {
             PeerEvent::Handshake(by) => driver.drive([Input::Greeted { by }]),
@@ -369,11 +354,6 @@ impl Node {
         self.driver.peers.get().map(Peers::links).unwrap_or_default()
     }
 
-    /// Returns the address of the first listener for clients.
-    pub fn local_addr(&self) -> Option<SocketAddr> {
-        self.local.first().copied()
-    }
-
     /// Returns the addresses of all listeners for clients, in the order of the options.
     pub fn local_addrs(&self) -> &[SocketAddr] {
         &self.local
@@ -384,11 +364,6 @@ impl Node {
         Monitor(Arc::clone(&self.driver))
     }
 
-    /// Returns the counters of the node.
-    pub fn stats(&self) -> Arc<Stats> {
-        Arc::clone(&self.driver.shell.stats)
-    }
-
     /// Returns the status of the machine. Takes its lock for a moment.
     pub fn status(&self) -> Status {
         self.driver.read(Broker::status)
@@ -397,11 +372,6 @@ impl Node {
     /// Returns the current phase of the node.
     pub fn phase(&self) -> Phase {
         self.driver.phases.now()
-    }
-
-    /// Returns the bytes of requests read and not yet answered.
-    pub fn queued_bytes(&self) -> usize {
-        self.driver.shell.queued.taken()
     }
 
     /// Waits until the broker can serve clients no more. Returns [`Phase::Dead`] or a later phase.

@@ -23,7 +23,7 @@ const AHEAD_PART: usize = 4;
 /// The shared resources of one node.
 pub(crate) struct Shell {
     pub(crate) limits: Limits,
-    pub(crate) stats: Arc<Stats>,
+    pub(crate) stats: Stats,
     pub(crate) clock: Clock,
     pub(crate) spawner: Spawner,
     pub(crate) admission: Arc<Admission>,
@@ -57,7 +57,7 @@ impl Shell {
     ) -> Shell {
         let ahead_bytes = limits.answer_bytes / AHEAD_PART;
         Shell {
-            stats: Arc::default(),
+            stats: Stats::default(),
             clock: Clock::start(),
             spawner: Spawner::current(),
             admission: Arc::new(Admission::new(&limits)),

@@ -14,7 +14,6 @@ pub struct Stats {
     pub by_api: RequestMetrics,
     /// The time that each round of the lane took to become durable.
     pub syncs: Histogram,
-    pub(crate) connections_accepted: AtomicU64,
     pub(crate) connections_open: AtomicU64,
     pub(crate) connections_refused: AtomicU64,
     pub(crate) connections_cut: AtomicU64,
@@ -23,20 +22,15 @@ pub struct Stats {
     pub(crate) requests: AtomicU64,
     pub(crate) bytes_in: AtomicU64,
     pub(crate) bytes_out: AtomicU64,
-    pub(crate) reads: AtomicU64,
-    pub(crate) writes: AtomicU64,
     pub(crate) rounds: AtomicU64,
     pub(crate) stored_ops: AtomicU64,
     pub(crate) disk_reads: AtomicU64,
     pub(crate) reads_ahead: AtomicU64,
-    pub(crate) drives: AtomicU64,
 }
 
 /// The values of [`Stats`] at one time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Connections accepted and admitted.
-    pub connections_accepted: u64,
     /// Connections open now.
     pub connections_open: u64,
     /// Connections refused because a limit was reached.
@@ -54,10 +48,6 @@ pub struct Counts {
     pub bytes_in: u64,
     /// Bytes written to clients.
     pub bytes_out: u64,
-    /// Reads from sockets that returned bytes.
-    pub reads: u64,
-    /// Writes to sockets.
-    pub writes: u64,
     /// Rounds of writes, in all lanes.
     pub rounds: u64,
     /// Disk operations in those rounds.
@@ -66,15 +56,12 @@ pub struct Counts {
     pub disk_reads: u64,
     /// Fetches served from records that were read ahead.
     pub reads_ahead: u64,
-    /// Times that the machine was locked and stepped.
-    pub drives: u64,
 }
 
 impl Stats {
     /// Returns the current values.
     pub fn counts(&self) -> Counts {
         Counts {
-            connections_accepted: self.connections_accepted.load(Relaxed),
             connections_open: self.connections_open.load(Relaxed),
             connections_refused: self.connections_refused.load(Relaxed),
             connections_cut: self.connections_cut.load(Relaxed),
@@ -83,13 +70,10 @@ impl Stats {
             requests: self.requests.load(Relaxed),
             bytes_in: self.bytes_in.load(Relaxed),
             bytes_out: self.bytes_out.load(Relaxed),
-            reads: self.reads.load(Relaxed),
-            writes: self.writes.load(Relaxed),
             rounds: self.rounds.load(Relaxed),
             stored_ops: self.stored_ops.load(Relaxed),
             disk_reads: self.disk_reads.load(Relaxed),
             reads_ahead: self.reads_ahead.load(Relaxed),
-            drives: self.drives.load(Relaxed),
         }
     }
 }

@@ -15,8 +15,6 @@ mod supervisor;
 mod terminal;
 mod test_cluster;
 
-use std::process::ExitCode;
-
 use quipu_cli::signals::Signals;
 
 use self::error::DevError;
@@ -27,25 +25,17 @@ use self::terminal::{Stream, say};
 use crate::registry::plan::BoundRegistry;
 
 /// Runs the brokers until the process is asked to stop, or one of them fails.
-pub(crate) fn run(args: &DevArgs) -> ExitCode {
+pub(crate) fn run(args: &DevArgs) -> Result<(), DevError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let outcome = runtime.map_err(|cause| DevError::Runtime { cause }).and_then(|runtime| {
-        tokio::task::LocalSet::new().block_on(&runtime, async {
-            match &args.command {
-                Some(DevCommand::Fault(fault)) => Ok(fault.run().await?),
-                None if args.is_for_tests() => test_cluster::run(args).await,
-                None => start(args).await,
-            }
-        })
-    });
+    let runtime = runtime.map_err(|cause| DevError::Runtime { cause })?;
 
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(wrong) => {
-            eprintln!("error: {wrong}");
-            ExitCode::FAILURE
+    tokio::task::LocalSet::new().block_on(&runtime, async {
+        match &args.command {
+            Some(DevCommand::Fault(fault)) => Ok(fault.run().await?),
+            None if args.is_for_tests() => test_cluster::run(args).await,
+            None => start(args).await,
         }
-    }
+    })
 }
 
 async fn start(args: &DevArgs) -> Result<(), DevError> {

@@ -28,6 +28,7 @@ mod serve;
 mod systemd;
 mod voter_search;
 
+use std::fmt::Display;
 use std::process::ExitCode;
 
 use clap::CommandFactory;
@@ -57,25 +58,36 @@ pub fn run(linking: Linking) -> ExitCode {
     }
 
     match Command::read() {
-        Command::Serve(_) if is_image_of_registry() => cli::registry::run_as_image(),
+        Command::Serve(_) if is_image_of_registry() => exit_code(cli::registry::run_as_image()),
         Command::Serve(args) => serve::run(&args),
         Command::Restore(args) => args.run(),
         Command::Log(command) => command.run(),
         Command::Generate(what) => what.run(Cli::command()),
-        Command::Local(LocalCommand::Dev(args)) => dev::run(&args),
+        Command::Local(LocalCommand::Dev(args)) => exit_code(dev::run(&args)),
         Command::Local(LocalCommand::DevBroker { disk, serve }) => {
             disk.enter();
             serve::run(&serve)
         }
         Command::Local(LocalCommand::DevCleanup { name }) => dev::ephemeral::clean_up(&name),
-        Command::Console(args) => args.run(),
-        Command::SchemaRegistry(args) => args.run(),
+        Command::Console(args) => exit_code(args.run()),
+        Command::SchemaRegistry(args) => exit_code(args.run()),
         Command::Ready(args) => args.run(),
         Command::Tool(tool) => {
             signals::end_as_process_1();
             tool.run(&ThisBroker)
         }
         Command::Kafka(args) => args.run(&ThisBroker),
+    }
+}
+
+/// Prints the error of a command that has failed.
+fn exit_code(outcome: Result<(), impl Display>) -> ExitCode {
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error}");
+            ExitCode::FAILURE
+        }
     }
 }
 

@@ -60,7 +60,6 @@ pub(crate) struct Plan {
 }
 
 /// The merged settings of all sources. The ids of the voters may still be unknown.
-#[derive(Debug)]
 pub(crate) struct Draft {
     pub(crate) settings: Settings,
     /// The voters whose ids must be asked for.

@@ -214,7 +214,6 @@ fn node_options(
     log_filter: ReloadedFilter,
 ) -> Result<NodeOptions, ServeError> {
     let mut limits = Limits::of(&plan.config);
-    limits.connections = limits.connections.min(descriptors.connections);
     limits.connections_by_descriptors = descriptors.connections;
     limits.connections_per_ip_overrides = quipu_net::connection_overrides::by_address(
         &plan.config.limits.connections_per_ip_overrides,

@@ -71,7 +71,7 @@ impl Server {
             peer_listen: None,
         };
         let node = runtime.block_on(Node::start(options, store, found)).unwrap();
-        Server { address: node.local_addr().unwrap(), node: Some(node), runtime }
+        Server { address: node.local_addrs()[0], node: Some(node), runtime }
     }
 
     fn node(&self) -> &Node {
@@ -79,11 +79,11 @@ impl Server {
     }
 
     pub(crate) fn counts(&self) -> Counts {
-        self.node().stats().counts()
+        self.node().monitor().stats().counts()
     }
 
     pub(crate) fn queued_bytes(&self) -> usize {
-        self.node().queued_bytes()
+        self.node().monitor().queued_bytes()
     }
 
     /// Returns the number of the node's tasks that have not ended.

@@ -12,7 +12,7 @@ use quipu_protocol::time::Instant;
 use quipu_protocol::wire;
 use quipu_storage::error::ReadError;
 use quipu_storage::reader::{Chunks, Stretch};
-use quipu_transport::rt::{self, Either};
+use quipu_transport::rt;
 
 use crate::budget::Taken;
 use crate::connection::close_reason::{CloseReason, End};
@@ -96,11 +96,7 @@ async fn read_now(
 ) -> Result<(wire::Response, Vec<Sent>, Taken), End> {
     let shell = &conn.shell;
     let allowed = records::on_disk_bytes(&answer).min(read_allowance::bytes(&shell.answers));
-    let mut taken =
-        match rt::first(conn.end_for_writer(), Taken::from(&shell.answers, allowed)).await {
-            Either::First(()) => return Err(End::Lost),
-            Either::Second(taken) => taken,
-        };
+    let mut taken = conn.while_writing(Taken::from(&shell.answers, allowed)).await?;
 
     let ranges: Vec<LogRange> = records::ranges(&answer).copied().collect();
     let order = read_allowance::in_turn(&ranges, conn.outbox().last_read);
@@ -251,11 +247,7 @@ async fn claim_read_ahead(
                 claimed.reads_on.extend(reads_on.then_some(asked.log));
                 return Ok(());
             }
-            Claim::Wait => match rt::first(conn.end_for_writer(), conn.read_ahead.notified()).await
-            {
-                Either::First(()) => return Err(End::Lost),
-                Either::Second(()) => {}
-            },
+            Claim::Wait => conn.while_writing(conn.read_ahead.notified()).await?,
         }
     }
 }

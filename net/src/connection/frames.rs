@@ -47,21 +47,13 @@ pub(crate) enum FrameError {
     Peer,
 }
 
-/// The frame that is arriving.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Begun {
-    /// Its size, including the prefix.
-    total: usize,
-    /// Whether its api key has been checked to allow that size.
-    admitted: bool,
-}
-
 /// The read buffer of a connection.
 #[derive(Debug)]
 pub(crate) struct Frames {
     buffer: BytesMut,
     window: usize,
-    begun: Option<Begun>,
+    /// The size of the frame that is arriving, including its prefix.
+    begun: Option<usize>,
     understood: bool,
     request_bytes: usize,
     other_request_bytes: usize,
@@ -95,8 +87,8 @@ impl Frames {
     pub(crate) fn room(&mut self) -> &mut BytesMut {
         let have = self.buffer.len();
         let want = match self.begun {
-            Some(Begun { total, .. }) if total > RESERVE_AHEAD => return self.room_for_huge(total),
-            Some(Begun { total, .. }) if total > OWN_MEMORY_FROM => total - have,
+            Some(total) if total > RESERVE_AHEAD => return self.room_for_huge(total),
+            Some(total) if total > OWN_MEMORY_FROM => total - have,
             _ => self.window.saturating_sub(have).max(PREFIX),
         };
 
@@ -137,26 +129,24 @@ impl Frames {
             self.begun = Some(self.begin()?);
         }
 
-        let Some(mut begun) = self.begun else { return Ok(None) };
-        if !begun.admitted && self.buffer.len() >= PREFIX + 2 {
-            self.admit(begun.total - PREFIX)?;
-            begun.admitted = true;
-            self.begun = Some(begun);
+        let Some(total) = self.begun else { return Ok(None) };
+        if self.buffer.len() >= PREFIX + 2 {
+            self.admit(total - PREFIX)?;
         }
 
-        if self.buffer.len() < begun.total {
+        if self.buffer.len() < total {
             return Ok(None);
         }
 
         self.begun = None;
-        if begun.total == self.buffer.len() && begun.total <= COPIED_UP_TO {
+        if total == self.buffer.len() && total <= COPIED_UP_TO {
             let frame = Bytes::copy_from_slice(&self.buffer[PREFIX..]);
             self.buffer.clear();
             return Ok(Some(frame));
         }
 
-        let mut frame = self.buffer.split_to(begun.total).freeze();
-        if begun.total > RESERVE_AHEAD {
+        let mut frame = self.buffer.split_to(total).freeze();
+        if total > RESERVE_AHEAD {
             // The rest of the buffer would keep the frame's memory for as long as the client is idle.
             self.buffer = BytesMut::from(&self.buffer[..]);
         }
@@ -168,11 +158,7 @@ impl Frames {
     /// Returns the whole size of the frame that is arriving, or 0 while its length is not known
     /// yet. `None` if none is arriving.
     pub(crate) fn begun(&self) -> Option<usize> {
-        match self.begun {
-            Some(begun) => Some(begun.total),
-            None if self.buffer.is_empty() => None,
-            None => Some(0),
-        }
+        self.begun.or((!self.buffer.is_empty()).then_some(0))
     }
 
     /// Adapts the window: the last read completed `frames` frames, of `bytes` bytes in all.
@@ -185,7 +171,7 @@ impl Frames {
         }
     }
 
-    fn begin(&self) -> Result<Begun, FrameError> {
+    fn begin(&self) -> Result<usize, FrameError> {
         let start = [self.buffer[0], self.buffer[1], self.buffer[2], self.buffer[3]];
         let claimed = i32::from_be_bytes(start);
         let Ok(bytes) = usize::try_from(claimed) else { return Err(FrameError::Negative(claimed)) };
@@ -198,7 +184,7 @@ impl Frames {
             );
         }
 
-        Ok(Begun { total: PREFIX + bytes, admitted: false })
+        Ok(PREFIX + bytes)
     }
 
     fn admit(&self, bytes: usize) -> Result<(), FrameError> {

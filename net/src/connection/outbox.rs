@@ -68,13 +68,6 @@ pub(crate) enum Written {
     Busy,
 }
 
-/// What was written to a socket, for metrics.
-#[derive(Default)]
-pub(crate) struct WriteCounts {
-    pub(crate) bytes: usize,
-    pub(crate) writes: usize,
-}
-
 impl Outbox {
     pub(crate) fn new(socket: WriteSide) -> Outbox {
         Outbox::of(Some(socket))
@@ -140,8 +133,8 @@ impl Outbox {
     }
 
     /// Writes what is ready, as far as the socket takes it without waiting. Adds the number of
-    /// bytes and writes to `counted`.
-    pub(crate) fn try_write(&mut self, counted: &mut WriteCounts) -> io::Result<Written> {
+    /// bytes to `written`.
+    pub(crate) fn try_write(&mut self, written: &mut usize) -> io::Result<Written> {
         let Some(socket) = &self.socket else { return Ok(Written::Busy) };
         while !self.ready.is_empty() {
             let mut parts = [IoSlice::new(&[]); PIECES];
@@ -149,8 +142,7 @@ impl Outbox {
             match socket.try_write(&parts[..count]) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(n) => {
-                    counted.bytes += n;
-                    counted.writes += 1;
+                    *written += n;
                     self.ready_bytes -= n;
                     advance(&mut self.ready, n);
                 }

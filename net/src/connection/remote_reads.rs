@@ -6,7 +6,6 @@ use quipu_core::exchange::records;
 use quipu_protocol::ids::LogRange;
 use quipu_protocol::wire;
 use quipu_storage::reader::Chunks;
-use quipu_transport::rt::{self, Either};
 
 use crate::budget::Taken;
 use crate::connection::close_reason::End;
@@ -29,7 +28,7 @@ pub(super) async fn fill(
 
     let has_local = remote.len() < asked.len();
     let wait = if has_local || records::has_held(answer) { Duration::ZERO } else { wait };
-    let mut arrived = until_end(conn, shell.downloads.any(&remote, wait)).await?;
+    let mut arrived = conn.while_writing(shell.downloads.any(&remote, wait)).await?;
 
     let ranges: Vec<LogRange> = remote.iter().map(|it| it.range).collect();
     let wanted =
@@ -39,7 +38,7 @@ pub(super) async fn fill(
     // The local records take memory too. Waiting for more while holding some could wait for ever.
     let taken = match has_local {
         true => Taken::try_from(&shell.answers, allowed),
-        false => Some(until_end(conn, Taken::from(&shell.answers, allowed)).await?),
+        false => Some(conn.while_writing(Taken::from(&shell.answers, allowed)).await?),
     };
 
     let mut results = vec![Ok(Chunks::default()); ranges.len()];
@@ -62,11 +61,4 @@ pub(super) async fn fill(
     let mut results = ranges.into_iter().zip(results).peekable();
     records::fill_some(answer, |range| Some(results.next_if(|(of, _)| *of == range)?.1));
     Ok(taken)
-}
-
-async fn until_end<T>(conn: &Connection, future: impl Future<Output = T>) -> Result<T, End> {
-    match rt::first(conn.end_for_writer(), future).await {
-        Either::First(()) => Err(End::Lost),
-        Either::Second(value) => Ok(value),
-    }
 }

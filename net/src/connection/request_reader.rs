@@ -1,7 +1,6 @@
 //! The task that reads one connection: decodes what has arrived, and passes all whole requests to
 //! the machine at once.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use quipu_core::exchange::request_decoding::{self, Decoded, Entry, LONG_CHECK_BY
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire;
 use quipu_step::interface::{Backpressure, Input, Request};
-use quipu_transport::rt::{self, Either, ReadSide, TcpAcks};
+use quipu_transport::rt::{self, ReadSide, TcpAcks};
 
 use crate::budget::Taken;
 use crate::connection::close_reason::{CloseReason, End};
@@ -136,12 +135,11 @@ impl RequestReader {
         }
 
         let room = if has_memory { self.frames.room() } else { self.frames.room_for_header() };
-        let read = until_end(&self.conn, self.socket.read(room)).await?;
+        let read = self.conn.while_reading(self.socket.read(room)).await?;
         match read {
             Ok(0) | Err(_) => Err(End::Lost),
             Ok(n) => {
                 add(&self.conn.shell.stats.bytes_in, n);
-                add(&self.conn.shell.stats.reads, 1);
                 self.conn.active();
                 // The client may have been muted while it was silent. The bytes just read must wait
                 // then.
@@ -164,7 +162,7 @@ impl RequestReader {
 
         // The wait for memory is not the client's fault.
         self.conn.receiving.end();
-        self.ahead = until_end(&self.conn, self.conn.shell.queued.take(total - PREFIX)).await?;
+        self.ahead = self.conn.while_reading(self.conn.shell.queued.take(total - PREFIX)).await?;
         Ok(true)
     }
 
@@ -220,7 +218,7 @@ impl RequestReader {
         if failure.is_some() {
             add(&self.conn.shell.stats.logins_failed, 1);
             self.submit();
-            until_end(&self.conn, rt::sleep(self.failure_delay)).await?;
+            self.conn.while_reading(rt::sleep(self.failure_delay)).await?;
         }
 
         if let Some((ask, response)) = reply {
@@ -229,7 +227,7 @@ impl RequestReader {
 
         let Some(why) = failure else { return Ok(false) };
         self.submit();
-        until_end(&self.conn, rt::sleep(LAST_RESPONSE)).await?;
+        self.conn.while_reading(rt::sleep(LAST_RESPONSE)).await?;
         Err(self.client_fault(&why))
     }
 
@@ -260,7 +258,7 @@ impl RequestReader {
         }
 
         self.submit();
-        until_end(&self.conn, self.conn.shell.queued.take(bytes)).await
+        self.conn.while_reading(self.conn.shell.queued.take(bytes)).await
     }
 
     /// Takes a large request once there is memory for it, and keeps that until its response is
@@ -274,7 +272,7 @@ impl RequestReader {
         let conn = Arc::clone(&self.conn);
         self.submit();
 
-        let memory = until_end(&conn, Taken::from(&conn.shell.large, memory_bytes)).await;
+        let memory = conn.while_reading(Taken::from(&conn.shell.large, memory_bytes)).await;
         let _memory = memory.inspect_err(|_| conn.shell.queued.give(taken))?;
         conn.large_bytes.store(memory_bytes.min(conn.shell.large.size()), Relaxed);
 
@@ -307,7 +305,7 @@ impl RequestReader {
             Entry::Ask { ask, client_id, version_flags, mut request } => {
                 self.set_client_id(client_id);
                 if began.is_some() {
-                    self.conn.shell.quotas.limit_fetch(&self.client, &mut request);
+                    self.conn.shell.quotas.meter().limit_fetch(&self.client, &mut request);
                 }
 
                 if let Request::Api(api) = &request
@@ -363,7 +361,7 @@ impl RequestReader {
         self.submit();
 
         let check = Box::pin(keystore_changes::check(&self.driver, &self.client, request));
-        let checked = until_end(&self.conn, check).await?;
+        let checked = self.conn.while_reading(check).await?;
         Ok(checked.err().map(|error| StoreChange::refusal(request, &error.to_string())))
     }
 
@@ -376,7 +374,7 @@ impl RequestReader {
         self.submit();
 
         let driver = Arc::clone(&self.driver);
-        let _permit = until_end(&self.conn, driver.disk_gate.producer_permit(bytes)).await?;
+        let _permit = self.conn.while_reading(driver.disk_gate.producer_permit(bytes)).await?;
 
         pass_on(self);
         self.submit();
@@ -391,7 +389,7 @@ impl RequestReader {
             if !std::mem::take(&mut is_first) {
                 // A request may have thousands of batches that each take long. Between two of them,
                 // other tasks run and the end of the connection is noticed.
-                until_end(&self.conn, rt::yield_now()).await?;
+                self.conn.while_reading(rt::yield_now()).await?;
             }
 
             let _memory = match Taken::try_from(&self.conn.shell.unpacking, demand.memory) {
@@ -399,7 +397,7 @@ impl RequestReader {
                 None => {
                     let unpacking = Arc::clone(&self.conn.shell.unpacking);
                     self.submit();
-                    until_end(&self.conn, Taken::from(&unpacking, demand.memory)).await?
+                    self.conn.while_reading(Taken::from(&unpacking, demand.memory)).await?
                 }
             };
 
@@ -425,7 +423,8 @@ impl RequestReader {
     /// Counts the time since then towards the client's `request_percentage`.
     fn stop_timing(&self, began: Option<Instant>) {
         if let Some(began) = began {
-            self.conn.shell.quotas.handled(self.conn.shell.clock.mono(), &self.client, began);
+            let now = self.conn.shell.clock.mono();
+            self.conn.shell.quotas.meter().handled(now, &self.client, began);
         }
     }
 
@@ -436,7 +435,7 @@ impl RequestReader {
 
         loop {
             let now = self.conn.shell.clock.mono();
-            let owed_ms = self.conn.shell.quotas.arriving(now, &self.client, head, bytes);
+            let owed_ms = self.conn.shell.quotas.meter().arriving(now, &self.client, head, bytes);
             if owed_ms == 0 {
                 return Ok(());
             }
@@ -483,7 +482,7 @@ impl RequestReader {
         // last requests still take effect.
         let answered = self.conn.wait_for(awaited);
         let left = until_closed(&self.conn, &mut self.socket, &mut self.frames);
-        until_end(&self.conn, rt::first(answered, left)).await?;
+        self.conn.while_reading(rt::first(answered, left)).await?;
 
         // The last of the answers may have throttled the client.
         self.unmuted().await
@@ -491,9 +490,9 @@ impl RequestReader {
 
     async fn wait_for_room(&mut self, waits_at: Option<Backpressure>) -> Result<(), End> {
         self.submit();
-        until_end(&self.conn, self.conn.wait_for(Awaited::Room)).await?;
+        self.conn.while_reading(self.conn.wait_for(Awaited::Room)).await?;
         if let Some(level) = waits_at {
-            until_end(&self.conn, self.driver.disk_gate.room(level)).await?;
+            self.conn.while_reading(self.driver.disk_gate.room(level)).await?;
         }
         Ok(())
     }
@@ -505,7 +504,7 @@ impl RequestReader {
             return Ok(());
         }
         self.conn.receiving.end();
-        until_end(&self.conn, self.conn.shell.clock.sleep_until(until)).await
+        self.conn.while_reading(self.conn.shell.clock.sleep_until(until)).await
     }
 
     /// Ends a connection whose client sent something invalid. The text is for the operator of the
@@ -528,12 +527,4 @@ async fn until_closed(conn: &Connection, socket: &mut ReadSide, frames: &mut Fra
         }
     }
     std::future::pending().await
-}
-
-/// Waits for `something`, or returns an error if the connection ends first.
-async fn until_end<T>(conn: &Connection, something: impl Future<Output = T>) -> Result<T, End> {
-    match rt::first(conn.end_for_reader(), something).await {
-        Either::First(()) => Err(End::Lost),
-        Either::Second(value) => Ok(value),
-    }
 }

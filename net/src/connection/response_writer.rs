@@ -8,11 +8,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use quipu_base::request::OpenRequest;
 use quipu_protocol::wire;
-use quipu_transport::rt::{self, Either, WriteSide};
+use quipu_transport::rt::WriteSide;
 
 use crate::connection::close_reason::End;
 use crate::connection::disk_reads::{read_records, start_read_ahead};
-use crate::connection::outbox::{Next, Outbox, WriteCounts, Written};
+use crate::connection::outbox::{Next, Outbox, Written};
 use crate::connection::read_ahead::Order;
 use crate::connection::state::Connection;
 use crate::socket_writes;
@@ -27,14 +27,13 @@ pub(crate) const INLINE_BYTES: usize = 64 * 1024;
 /// rest, and whatever must be read from disk.
 pub(crate) fn flush(conn: &Arc<Connection>, inline_bytes: usize) {
     let mut outbox = conn.outbox();
-    let mut counted = WriteCounts::default();
-    let result = flush_locked(conn, &mut outbox, inline_bytes, &mut counted);
+    let mut written = 0;
+    let result = flush_locked(conn, &mut outbox, inline_bytes, &mut written);
     conn.settle(&mut outbox);
     drop(outbox);
 
-    if counted.writes > 0 {
-        add(&conn.shell.stats.bytes_out, counted.bytes);
-        add(&conn.shell.stats.writes, counted.writes);
+    if written > 0 {
+        add(&conn.shell.stats.bytes_out, written);
     }
 
     match result {
@@ -56,7 +55,7 @@ fn flush_locked(
     conn: &Connection,
     outbox: &mut Outbox,
     inline_bytes: usize,
-    counted: &mut WriteCounts,
+    written: &mut usize,
 ) -> Result<Option<(WriteSide, VecDeque<Bytes>)>, End> {
     if outbox.is_busy() {
         return Ok(None);
@@ -68,7 +67,7 @@ fn flush_locked(
             return Ok(outbox.hand_over());
         }
 
-        match outbox.try_write(counted) {
+        match outbox.try_write(written) {
             Ok(Written::All) if next == Next::More => {}
             Ok(Written::All | Written::Busy) => return Ok(None),
             Ok(Written::Rest) => return Ok(outbox.hand_over()),
@@ -157,16 +156,11 @@ async fn write_all(
 
     while !pieces.is_empty() {
         conn.sending.go_on(shell.clock.mono(), bytes);
-        let written =
-            match rt::first(conn.end_for_writer(), socket_writes::write_some(socket, pieces)).await
-            {
-                Either::First(()) => return Err(End::Lost),
-                Either::Second(written) => written.map_err(|_| End::Lost)?,
-            };
+        let written = conn.while_writing(socket_writes::write_some(socket, pieces)).await?;
+        let written = written.map_err(|_| End::Lost)?;
 
         socket_writes::advance(pieces, written);
         add(&shell.stats.bytes_out, written);
-        add(&shell.stats.writes, 1);
     }
 
     conn.sending.end();

@@ -10,7 +10,7 @@ use quipu_base::request::OpenRequest;
 use quipu_protocol::ids::ConnId;
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire;
-use quipu_transport::rt::{Notify, WriteSide};
+use quipu_transport::rt::{self, Either, Notify, WriteSide};
 
 use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::outbox::{Awaited, Next, Outbox};
@@ -156,7 +156,7 @@ impl Connection {
 
         let Shell { quotas, clock, .. } = &*self.shell;
         let owed_ms = if quotas.is_used() {
-            quotas.response(clock.mono(), &self.client(), answer)
+            quotas.meter().response(clock.mono(), &self.client(), answer)
         } else {
             0
         };
@@ -216,17 +216,35 @@ impl Connection {
         self.ended.load(SeqCst)
     }
 
-    /// Waits for the end of the connection. Only the reader task may call this.
-    pub(crate) async fn end_for_reader(&self) {
-        if !self.has_ended() {
-            self.reader_end.notified().await;
-        }
+    /// Waits for `something`, or fails if the connection ends first. Only the reader task may call
+    /// this.
+    pub(crate) fn while_reading<T>(
+        &self,
+        something: impl Future<Output = T>,
+    ) -> impl Future<Output = Result<T, End>> {
+        self.until_end(&self.reader_end, something)
     }
 
-    /// Waits for the end of the connection. Only the writer task may call this.
-    pub(crate) async fn end_for_writer(&self) {
-        if !self.has_ended() {
-            self.writer_end.notified().await;
+    /// Does the same for the writer task.
+    pub(crate) fn while_writing<T>(
+        &self,
+        something: impl Future<Output = T>,
+    ) -> impl Future<Output = Result<T, End>> {
+        self.until_end(&self.writer_end, something)
+    }
+
+    async fn until_end<T>(
+        &self,
+        end: &Notify,
+        something: impl Future<Output = T>,
+    ) -> Result<T, End> {
+        if self.has_ended() {
+            return Err(End::Lost);
+        }
+
+        match rt::first(end.notified(), something).await {
+            Either::First(()) => Err(End::Lost),
+            Either::Second(value) => Ok(value),
         }
     }
 }

@@ -11,4 +11,5 @@ pub mod histogram;
 pub mod names;
 pub mod rt;
 pub mod security;
+pub mod socket_writes;
 pub mod traffic;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::process::ExitCode;
 
 use clap::Args;
 use quipu_cli::remote::put;
@@ -49,17 +48,7 @@ pub(crate) struct ConsoleArgs {
 
 impl ConsoleArgs {
     /// Serves the console until the process is asked to stop.
-    pub(crate) fn run(self) -> ExitCode {
-        match self.serve() {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("error: {error}");
-                ExitCode::FAILURE
-            }
-        }
-    }
-
-    fn serve(self) -> Result<(), ConsoleError> {
+    pub(crate) fn run(self) -> Result<(), ConsoleError> {
         let Brokers { bootstrap, properties } = self.brokers;
         crate::logs::start("info", None)?;
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::process::ExitCode;
 
 use clap::Args;
 use quipu_cli::remote::put;
@@ -51,11 +50,8 @@ pub(crate) struct RegistryArgs {
 
 impl RegistryArgs {
     /// Serves the registry until the process is asked to stop.
-    pub(crate) fn run(self) -> ExitCode {
-        run(|| self.into_process())
-    }
-
-    fn into_process(self) -> Result<OwnProcess, RegistryError> {
+    pub(crate) fn run(self) -> Result<(), RegistryError> {
+        crate::logs::start("info", None)?;
         check_variables(std::env::vars_os())?;
 
         let settings = [
@@ -67,7 +63,7 @@ impl RegistryArgs {
         ];
         let given = settings.into_iter().filter_map(|(name, value)| Some((name.into(), value?)));
 
-        Ok(OwnProcess {
+        serve(OwnProcess {
             settings: BTreeMap::from_iter(given),
             bootstrap: self.brokers.bootstrap,
             properties: self.brokers.properties,
@@ -77,25 +73,12 @@ impl RegistryArgs {
 }
 
 /// Serves the registry with the variables of Confluent's or Bitnami's image.
-pub(crate) fn run_as_image() -> ExitCode {
-    run(|| {
-        let (process, warnings) = image_variables::read(&image_variables::of_process())?;
+pub(crate) fn run_as_image() -> Result<(), RegistryError> {
+    crate::logs::start("info", None)?;
 
-        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        Ok(process)
-    })
-}
-
-fn run(read: impl FnOnce() -> Result<OwnProcess, RegistryError>) -> ExitCode {
-    let started = crate::logs::start("info", None).map_err(RegistryError::from);
-
-    match started.and_then(|_| serve(read()?)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {error}");
-            ExitCode::FAILURE
-        }
-    }
+    let (process, warnings) = image_variables::read(&image_variables::of_process())?;
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    serve(process)
 }
 
 fn serve(process: OwnProcess) -> Result<(), RegistryError> {

@@ -1,8 +1,8 @@
 //! The checked settings of a console, its port, and its start.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, TcpListener};
-use std::{fmt, io};
+use std::io;
+use std::net::TcpListener;
 
 use quipu_base::config::value_validation::words;
 use quipu_cli::client_file::Properties;
@@ -37,7 +37,6 @@ pub(crate) struct ConsolePlan {
 pub(crate) struct BoundConsole {
     plan: ConsolePlan,
     sockets: Vec<TcpListener>,
-    address: SocketAddr,
 }
 
 /// Returns a setting, unless it is empty.
@@ -88,8 +87,7 @@ impl ConsolePlan {
     }
 
     pub(crate) fn bind(self) -> Result<BoundConsole, ConsoleError> {
-        let sockets = self.sockets()?;
-        self.bound(sockets)
+        Ok(BoundConsole { sockets: self.sockets()?, plan: self })
     }
 
     /// Does the same, but lets the system choose a port if its own is taken. Returns that address too.
@@ -103,20 +101,21 @@ impl ConsolePlan {
                 self.listen.port = 0;
                 Ok((self.bind()?, Some(endpoint)))
             }
-            sockets => Ok((self.bound(sockets?)?, None)),
+            sockets => Ok((BoundConsole { sockets: sockets?, plan: self }, None)),
         }
     }
 
     fn sockets(&self) -> Result<Vec<TcpListener>, ConsoleError> {
         let addresses = addresses::of(&self.listen)?;
         let is_loopback = addresses.iter().all(|at| at.ip().to_canonical().is_loopback());
-        if !is_loopback && !self.has_logins() && !self.allows_anonymous {
+        let has_logins = matches!(self.options.access, Access::Personal(_));
+        if !is_loopback && !has_logins && !self.allows_anonymous {
             return Err(ConsoleError::Anonymous(self.listen.clone()));
         }
 
         let has_tls =
             self.options.tls.is_some() || self.options.urls.iter().any(|url| url.is_https);
-        if !is_loopback && self.has_logins() && !has_tls {
+        if !is_loopback && has_logins && !has_tls {
             tracing::warn!(
                 address = %self.listen,
                 "the console at {} takes passwords without TLS; see docs/guides/console.md",
@@ -125,26 +124,7 @@ impl ConsolePlan {
         }
 
         let sockets: io::Result<_> = addresses.into_iter().map(quipu_net::listen).collect();
-        sockets.map_err(|cause| self.cannot_listen(cause))
-    }
-
-    fn bound(self, sockets: Vec<TcpListener>) -> Result<BoundConsole, ConsoleError> {
-        let address = sockets[0].local_addr().map_err(|cause| self.cannot_listen(cause))?;
-        Ok(BoundConsole { plan: self, sockets, address })
-    }
-
-    fn has_logins(&self) -> bool {
-        matches!(self.options.access, Access::Personal(_))
-    }
-
-    fn cannot_listen(&self, cause: io::Error) -> ConsoleError {
-        ConsoleError::Listen { endpoint: self.listen.clone(), cause }
-    }
-}
-
-impl fmt::Debug for ConsolePlan {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ConsolePlan").field("listen", &self.listen).finish_non_exhaustive()
+        sockets.map_err(|cause| ConsoleError::Listen { endpoint: self.listen.clone(), cause })
     }
 }
 
@@ -179,8 +159,9 @@ impl BoundConsole {
     /// Starts to answer. Returns the URL to open.
     pub(crate) fn start(self) -> Result<String, ConsoleError> {
         let ConsolePlan { listen, mut options, .. } = self.plan;
+        let port = self.sockets[0].local_addr().map_err(ConsoleError::Thread)?.port();
         let host = if listen.is_wildcard() { "localhost".to_owned() } else { listen.host.clone() };
-        let own = Endpoint { host, port: self.address.port(), ..listen };
+        let own = Endpoint { host, port, ..listen };
         let own = format!("http{}://{own}/", if options.tls.is_some() { "s" } else { "" });
 
         // The name in the address is one that the operator has chosen.

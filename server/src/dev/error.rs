@@ -17,7 +17,7 @@ use crate::registry::error::RegistryError;
 
 /// The reason why the cluster does not start, or has not stopped cleanly.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum DevError {
+pub(crate) enum DevError {
     #[error("cannot start: {cause}")]
     Runtime { cause: io::Error },
     #[error(transparent)]

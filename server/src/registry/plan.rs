@@ -1,8 +1,8 @@
 //! The checked settings of a schema registry, its port, and its start.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::net::TcpListener;
-use std::{fmt, io};
 
 use quipu_base::topic_names;
 use quipu_cli::client_file::{ClientFile, Properties};
@@ -147,12 +147,6 @@ impl RegistryPlan {
 
         let sockets: io::Result<_> = addresses.into_iter().map(quipu_net::listen).collect();
         sockets.map_err(|cause| RegistryError::Listen { endpoint: self.listen.clone(), cause })
-    }
-}
-
-impl fmt::Debug for RegistryPlan {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RegistryPlan").field("listen", &self.listen).finish_non_exhaustive()
     }
 }
 

@@ -1,8 +1,8 @@
 //! Opening the log directories of a broker.
 
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
+use quipu_admin::moment;
 use quipu_base::config::Durability;
 use quipu_cli::entropy::entropy;
 use quipu_disk::descriptors::Descriptors;
@@ -10,7 +10,6 @@ use quipu_disk::guarded_disk::{GuardedDisk, OnLoss};
 use quipu_disk::real_disk::RealDisk;
 use quipu_disk::start::{ServerDisk, open_log_dirs};
 use quipu_protocol::ids::TopicId;
-use quipu_protocol::time::Timestamp;
 use quipu_storage::log_dirs::{ListedDir, LogDirs};
 use quipu_storage::ops::Recovered;
 use quipu_storage::placement::LogDirState;
@@ -103,7 +102,7 @@ impl HeldDirs {
 
         let first = disk(&self.first, OnLoss::EndProcess)?;
         let (dirs, found) =
-            open_log_dirs(first, further, &options, &fresh, wall_clock()).map_err(|e| {
+            open_log_dirs(first, further, &options, &fresh, moment::now()).map_err(|e| {
                 ServeError::Storage { path: self.first.path().to_path_buf(), reason: e.to_string() }
             })?;
 
@@ -155,9 +154,4 @@ fn log_recovery(found: &Recovered, options: &StoreOptions) {
             warn!(log = ?log.log, "{damage}");
         }
     }
-}
-
-fn wall_clock() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }

@@ -209,7 +209,7 @@ fn broker_of_another_cluster_is_refused_in_place_of_a_voter() {
 fn node_without_its_voters_can_be_stopped() {
     let mut site = Site::new();
     let member = site.start(1);
-    let mut client = TcpStream::connect(member.node().local_addr().unwrap()).unwrap();
+    let mut client = TcpStream::connect(member.node().local_addrs()[0]).unwrap();
     assert_eq!(
         (member.node().phase(), member.leader(), member.cluster()),
         (Phase::Starting, None, None)

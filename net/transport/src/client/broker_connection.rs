@@ -1,7 +1,7 @@
 //! One connection of a client: connects, reads frames, writes requests, and closes when the client
 //! or the broker does.
 
-use std::io::{self, IoSlice};
+use std::io;
 
 use bytes::{Buf, Bytes, BytesMut};
 use futures::FutureExt;
@@ -13,15 +13,13 @@ use quipu_protocol::ids::ConnId;
 
 use crate::connect_error::ConnectError;
 use crate::rt::{Either, ReadSide, Spawner, WriteSide, first, mpsc};
-use crate::security::HandshakeFailure;
-use crate::security::Security;
+use crate::security::{HandshakeFailure, Security};
+use crate::socket_writes::write_pieces;
 
 /// Room for small responses. The buffer grows for a large frame as its bytes arrive.
 const WINDOW: usize = 16 * 1024;
 /// The most memory reserved in advance for bytes that have not arrived yet.
 const RESERVE_AHEAD: usize = 4 << 20;
-/// The most buffers passed to the operating system in one write.
-const PARTS: usize = 64;
 
 /// The driver's handle of a connection. Dropping it closes the connection once everything is
 /// written.
@@ -202,36 +200,12 @@ async fn write_chunks(
         while let Ok(more) = chunks.try_recv() {
             batch.extend(more);
         }
-        if let Err(error) = write_all(&mut write, batch).await {
+        if let Err(error) = write_pieces(&mut write, batch.into()).await {
             return Disconnect::Broken(error);
         }
     }
 
     Disconnect::Closed
-}
-
-async fn write_all(write: &mut WriteSide, mut chunks: Vec<Bytes>) -> io::Result<()> {
-    let mut from = 0;
-    while from < chunks.len() {
-        let parts: Vec<IoSlice<'_>> =
-            chunks[from..].iter().take(PARTS).map(|c| IoSlice::new(c)).collect();
-        let mut written = write.write(&parts).await?;
-        if written == 0 {
-            return Err(io::ErrorKind::WriteZero.into());
-        }
-
-        while from < chunks.len() && written >= chunks[from].len() {
-            written -= chunks[from].len();
-            chunks[from] = Bytes::new();
-            from += 1;
-        }
-
-        if written > 0 {
-            chunks[from].advance(written);
-        }
-    }
-
-    Ok(())
 }
 
 #[cfg(test)]

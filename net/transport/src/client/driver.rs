@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use futures::{FutureExt, select_biased};
 use quipu_client::{
     CallError, Client, ClientEffect, ClientInput, Command, Event, NewRecord, Outcome, Placed,
-    Target, TopicPartition,
+    Target,
 };
-use quipu_protocol::ids::{ConnId, Offset};
+use quipu_protocol::ids::ConnId;
 use quipu_protocol::wire::{Request, Response};
 
 use crate::client::broker_connection::BrokerConnection;
@@ -23,9 +23,6 @@ const INPUTS: usize = 256;
 const BURST: usize = 256;
 /// The most events that wait in the queue before reports about unreachable brokers are dropped.
 const UNREACHABLE_KEPT: usize = 64;
-
-/// The result of an offset commit.
-pub(super) type Committed = Outcome<Vec<(TopicPartition, Offset)>>;
 
 /// An order from a [`Kafka`](super::Kafka) handle.
 #[derive(Debug)]
@@ -46,8 +43,6 @@ pub(super) enum Order {
         timeout_ms: i64,
         answer: oneshot::Sender<Result<Response, CallError>>,
     },
-    /// An offset commit.
-    Commit { answer: oneshot::Sender<Committed> },
     /// A request to leave the group.
     Leave { answer: oneshot::Sender<()> },
 }
@@ -59,7 +54,6 @@ struct Waiters {
     /// By the tag of the first record.
     produced: BTreeMap<u64, Producing>,
     answered: BTreeMap<u64, oneshot::Sender<Result<Response, CallError>>>,
-    committed: BTreeMap<u64, oneshot::Sender<Committed>>,
     left: Vec<oneshot::Sender<()>>,
 }
 
@@ -155,10 +149,6 @@ impl Driver {
                 self.waiters.answered.insert(tag, answer);
                 Command::Call { tag, target, request, timeout_ms }
             }
-            Order::Commit { answer } => {
-                self.waiters.committed.insert(tag, answer);
-                Command::Commit { tag }
-            }
             Order::Leave { answer } => {
                 self.waiters.left.push(answer);
                 Command::Leave
@@ -211,12 +201,6 @@ impl Driver {
                 Some(answer) => drop(answer.send(result)),
                 None => self.queue(Event::Answered { tag, result }),
             },
-            Event::Committed { tag: Some(tag), outcome } => {
-                match self.waiters.committed.remove(&tag) {
-                    Some(answer) => drop(answer.send(outcome)),
-                    None => self.queue(Event::Committed { tag: Some(tag), outcome }),
-                }
-            }
             Event::Left if !self.waiters.left.is_empty() => {
                 for answer in self.waiters.left.drain(..) {
                     let _ = answer.send(());

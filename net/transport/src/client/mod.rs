@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use quipu_client::{
     Address, CallError, Client, ClientSettings, Command, Event, Failure, NewRecord, Outcome,
-    Placed, ProducerSettings, Target, TopicPartition,
+    Placed, ProducerSettings, Target,
 };
-use quipu_protocol::ids::Offset;
 use quipu_protocol::record::build::record_bytes_bound;
 use quipu_protocol::wire::{Request, Response};
 
@@ -59,16 +58,11 @@ pub struct Producer {
 }
 
 impl Kafka {
-    /// Creates a client that connects when it gets its first command. Must be called within a
-    /// runtime, in which its task runs.
+    /// Creates a client that connects when it gets its first command, and secures each connection.
+    /// Must be called within a runtime, in which its task runs.
     ///
     /// # Panics
     /// When `settings` name no bootstrap server.
-    pub fn open(settings: ClientSettings) -> (Kafka, Events) {
-        Kafka::open_secured(settings, Security::default())
-    }
-
-    /// Does the same for a client that secures each of its connections.
     pub fn open_secured(settings: ClientSettings, security: Security) -> (Kafka, Events) {
         let (orders, incoming) = mpsc::channel(ORDERS);
         let (events, queue) = mpsc::unbounded_channel();
@@ -111,13 +105,6 @@ impl Kafka {
         self.order(Order::Tell(command)).await;
     }
 
-    /// Commits the offsets of the records that the group member has processed.
-    pub async fn commit(&self) -> Outcome<Vec<(TopicPartition, Offset)>> {
-        let (answer, answered) = oneshot::channel();
-        self.order(Order::Commit { answer }).await;
-        answered.await.unwrap_or_else(|_| Outcome::Failed(ended()))
-    }
-
     /// Commits the processed offsets and leaves the group. Returns when the coordinator has
     /// confirmed it or cannot be reached.
     pub async fn leave(&self) {
@@ -151,15 +138,9 @@ impl Events {
 }
 
 impl Delivery {
-    /// Waits for the outcome of the record. The future may be dropped and this method called again,
-    /// until it has returned once.
-    pub async fn poll_fate(&mut self) -> Outcome<Placed> {
-        self.one.fates().await.pop().expect("a delivery has one record")
-    }
-
     /// Waits for the outcome of the record.
     pub async fn fate(mut self) -> Outcome<Placed> {
-        self.poll_fate().await
+        self.one.fates().await.pop().expect("a delivery has one record")
     }
 }
 
@@ -240,11 +221,6 @@ pub async fn dial(addr: &Address, limit: Duration) -> Result<Duration, ConnectEr
         Some(Err(error)) => Err(error.into()),
         None => Err(ConnectError::TimedOut(limit)),
     }
-}
-
-/// Sleeps. For programs that use this client and have no runtime of their own.
-pub async fn sleep(wait: Duration) {
-    rt::sleep(wait).await;
 }
 
 fn ended() -> Failure {

@@ -8,7 +8,7 @@ use quipu_client::CallError;
 
 /// The reason why a fault is not caused.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::dev) enum FaultError {
+pub(crate) enum FaultError {
     /// The fault is wrong, whatever the state of the cluster.
     #[error("{0}")]
     Invalid(String),

@@ -4,13 +4,14 @@ use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 
 use bytes::{Buf, Bytes};
-use quipu_transport::rt::WriteSide;
+
+use crate::rt::WriteSide;
 
 /// The most buffers in one write.
-pub(crate) const PIECES: usize = 64;
+pub const PIECES: usize = 64;
 
 /// Fills `into` with the first pieces, for a vectored write. Returns how many.
-pub(crate) fn slices<'a>(pieces: &'a VecDeque<Bytes>, into: &mut [IoSlice<'a>; PIECES]) -> usize {
+pub fn slices<'a>(pieces: &'a VecDeque<Bytes>, into: &mut [IoSlice<'a>; PIECES]) -> usize {
     let mut count = 0;
     for (slice, piece) in into.iter_mut().zip(pieces) {
         *slice = IoSlice::new(piece);
@@ -21,10 +22,7 @@ pub(crate) fn slices<'a>(pieces: &'a VecDeque<Bytes>, into: &mut [IoSlice<'a>; P
 
 /// Writes some of the pieces, and waits until that is possible. Returns the number of bytes
 /// written.
-pub(crate) async fn write_some(
-    socket: &mut WriteSide,
-    pieces: &VecDeque<Bytes>,
-) -> io::Result<usize> {
+pub async fn write_some(socket: &mut WriteSide, pieces: &VecDeque<Bytes>) -> io::Result<usize> {
     let mut parts = [IoSlice::new(&[]); PIECES];
     let count = slices(pieces, &mut parts);
     match socket.write(&parts[..count]).await? {
@@ -34,8 +32,15 @@ pub(crate) async fn write_some(
 }
 
 /// Writes all bytes.
-pub(crate) async fn write_all(write: &mut WriteSide, bytes: Bytes) -> io::Result<()> {
-    let mut pieces = VecDeque::from([bytes]);
+pub async fn write_all(write: &mut WriteSide, bytes: Bytes) -> io::Result<()> {
+    write_pieces(write, VecDeque::from([bytes])).await
+}
+
+/// Writes all pieces.
+pub(crate) async fn write_pieces(
+    write: &mut WriteSide,
+    mut pieces: VecDeque<Bytes>,
+) -> io::Result<()> {
     while !pieces.is_empty() {
         let written = write_some(write, &pieces).await?;
         advance(&mut pieces, written);
@@ -44,7 +49,7 @@ pub(crate) async fn write_all(write: &mut WriteSide, bytes: Bytes) -> io::Result
 }
 
 /// Drops the first `n` bytes.
-pub(crate) fn advance(pieces: &mut VecDeque<Bytes>, mut n: usize) {
+pub fn advance(pieces: &mut VecDeque<Bytes>, mut n: usize) {
     while let Some(piece) = pieces.front_mut() {
         if n < piece.len() {
             piece.advance(n);
