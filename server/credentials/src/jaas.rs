@@ -33,20 +33,13 @@ pub fn file(text: &str) -> Result<BTreeMap<String, Vec<Entry>>, JaasError> {
     let mut sections = BTreeMap::new();
 
     while !parser.is_at_end() {
-        let is_duplicate = match parser.section() {
-            Some((name, entries)) => match sections.insert(name, entries) {
-                None => continue,
-                Some(_) => true,
-            },
-            None => false,
-        };
+        let section = parser.section();
+        let line = || 1 + text[..text.len() - parser.rest.len()].matches('\n').count();
 
-        let line = 1 + text[..text.len() - parser.rest.len()].matches('\n').count();
-        return Err(if is_duplicate {
-            JaasError::DuplicateSection { line }
-        } else {
-            JaasError::Syntax { line }
-        });
+        let (name, entries) = section.ok_or_else(|| JaasError::Syntax { line: line() })?;
+        if sections.insert(name, entries).is_some() {
+            return Err(JaasError::DuplicateSection { line: line() });
+        }
     }
 
     Ok(sections)

@@ -140,7 +140,7 @@ async fn call(socket: &mut Box<dyn Socket>, request: Request) -> Result<String, 
 
     let mut out = Out::new();
     wire::encode_request(&mut out, &header, &request)
-        .map_err(|e| LoginError::Encode { reason: e.to_string() })?;
+        .map_err(|e| LoginError::Wire { reason: e.to_string() })?;
 
     let exchange = async {
         socket.write_all(&out.take_joined()).await?;
@@ -152,7 +152,7 @@ async fn call(socket: &mut Box<dyn Socket>, request: Request) -> Result<String, 
     let frame = exchange.await.map_err(|cause| LoginError::Connection { cause })?;
 
     let (_, response) = wire::decode_response(header.api_key, 1, &frame)
-        .map_err(|e| LoginError::Decode { reason: e.to_string() })?;
+        .map_err(|e| LoginError::Wire { reason: e.to_string() })?;
     match response {
         Response::SaslHandshake(r) if r.error_code.is_err() => {
             Err(LoginError::UnsupportedMechanism { mechanisms: r.mechanisms })

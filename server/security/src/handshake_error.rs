@@ -24,9 +24,7 @@ pub(crate) enum LoginError {
     #[error("{message}")]
     Refused { message: String },
     #[error("{reason}")]
-    Encode { reason: String },
-    #[error("{reason}")]
-    Decode { reason: String },
+    Wire { reason: String },
     #[error(transparent)]
     Security(#[from] SecurityError),
 }

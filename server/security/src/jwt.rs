@@ -108,10 +108,9 @@ fn expected<'a>(
     let allow = format!("sasl.oauthbearer.allow.unverified.{claim}");
 
     match settings.get(&expected) {
-        None if !settings.is_true(&allow) => Err(SecurityError::UnverifiedClaim {
-            expected: expected.to_string(),
-            allow: allow.to_string(),
-        }),
+        None if !settings.is_true(&allow) => {
+            Err(SecurityError::UnverifiedClaim { expected, allow })
+        }
         given => Ok(given),
     }
 }

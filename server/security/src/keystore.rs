@@ -53,10 +53,7 @@ fn load(
     if let Some(kind_value) = settings.get(&kind)
         && OF_PROVIDERS.iter().any(|refused| refused.eq_ignore_ascii_case(kind_value))
     {
-        return Err(SecurityError::StoreType {
-            setting: kind.to_string(),
-            value: kind_value.to_string(),
-        });
+        return Err(SecurityError::StoreType { setting: kind, value: kind_value.to_string() });
     }
 
     let text: String = inline.iter().filter_map(|name| settings.get(name)).collect();

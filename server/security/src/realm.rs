@@ -65,17 +65,11 @@ impl ListenerRealm {
 
     fn read_users(&mut self, settings: &SecuritySettings) -> Result<(), SecurityError> {
         for (name, password) in jaas::of_listener(settings, Mechanism::Plain)? {
-            match name.strip_prefix("user_") {
-                Some(user) if password.is_empty() => {
-                    return Err(SecurityError::EmptyPassword { user: user.to_string() });
-                }
-                Some(user) => {
-                    _ = self
-                        .hashes
-                        .insert(user.to_string(), hmac::sign(&self.key, password.as_bytes()))
-                }
-                None => {}
+            let Some(user) = name.strip_prefix("user_") else { continue };
+            if password.is_empty() {
+                return Err(SecurityError::EmptyPassword { user: user.to_string() });
             }
+            self.hashes.insert(user.to_string(), hmac::sign(&self.key, password.as_bytes()));
         }
 
         if self.hashes.is_empty() {

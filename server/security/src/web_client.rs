@@ -19,7 +19,6 @@ pub fn trusting(ca_file: Option<&str>) -> Result<Arc<dyn Connector>, SecurityErr
     let mut settings = BTreeMap::new();
     if let Some(file) = ca_file {
         settings.insert("ssl.truststore.location".to_owned(), file.to_owned());
-        settings.insert("ssl.truststore.type".to_owned(), "PEM".to_owned());
     }
 
     tls::client(&SecuritySettings::new(&settings)).map(without_login)

@@ -120,6 +120,12 @@ pub(crate) fn replace<D: Disk>(
     }
 }
 
+/// Replaces a file in the root of the log directory, and makes its contents and its name durable.
+pub(crate) fn replace_durably<D: Disk>(disk: &D, name: &str, contents: Bytes) -> DiskResult<()> {
+    replace(disk, name, contents, Durability::Synced)?;
+    disk.sync(&[], &[""])
+}
+
 /// Creates a file. If the disk is full, it returns `None` and leaves no file.
 pub(crate) fn write_new<D: Disk>(
     disk: &D,

@@ -5,9 +5,8 @@
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
 
 use crate::disk::{Disk, DiskResult};
-use crate::files::checksummed_file::{self, Durability};
-use crate::files::names;
 use crate::files::recovery_point::{Ending, RecoveryPoint};
+use crate::files::{checksummed_file, names};
 use crate::ops::Crash;
 
 /// The version of the file.
@@ -60,14 +59,9 @@ pub(crate) fn note_lost_metadata<D: Disk>(disk: &D) -> DiskResult<()> {
 
 fn save<D: Disk>(disk: &D, crash: Crash) -> DiskResult<()> {
     let contents = postcard::to_stdvec(&crash).expect("plain values always encode");
+    let sealed = checksummed_file::seal(VERSION, &contents);
 
-    checksummed_file::replace(
-        disk,
-        names::CRASH,
-        checksummed_file::seal(VERSION, &contents),
-        Durability::Synced,
-    )?;
-    disk.sync(&[], &[""])
+    checksummed_file::replace_durably(disk, names::CRASH, sealed)
 }
 
 /// Removes the file. If a power loss brings it back, elections are only more careful than needed.

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::ids::Offset;
 
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::files::names;
-use crate::files::names::{FileKind, Named};
+use crate::files::names::{FileKind, Named, log_of};
 use crate::ops::KeptRecords;
 
 /// The number of bytes that are compared at once.
@@ -80,10 +80,6 @@ fn find_in<D: Disk>(disk: &D, place: &str) -> DiskResult<Vec<KeptRecords>> {
         files().filter(|(name, _)| is_segment(name)).map(|(_, bytes)| bytes).sum();
     let bytes = in_segments + tails.map(|(_, bytes)| bytes).sum::<u64>();
     Ok(vec![KeptRecords { path: place.to_owned(), log, bytes, is_whole_log: in_segments > 0 }])
-}
-
-fn log_of(dir: &str) -> Option<LogId> {
-    names::parse_log_dir(dir).or_else(|| Some(names::parse_aside_dir(dir)?.0))
 }
 
 /// Sets aside a segment file that is not part of its log, durably.

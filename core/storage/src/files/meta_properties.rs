@@ -8,8 +8,7 @@ use quipu_protocol::record::batch::crc32c;
 use crate::disk::Disk;
 use crate::error::{IdentityError, Refusal};
 use crate::error::{LogDirFailure, StorageError};
-use crate::files::checksummed_file::{self, Durability};
-use crate::files::names;
+use crate::files::{checksummed_file, names};
 use crate::ops::Identity;
 
 /// The version of the data format of a broker's only directory.
@@ -74,13 +73,7 @@ pub(crate) fn load<D: Disk>(disk: &D) -> Result<Option<Identity>, StorageError> 
 
 /// Writes the identity, durably.
 pub(crate) fn save<D: Disk>(disk: &D, identity: &Identity) -> Result<(), StorageError> {
-    checksummed_file::replace(
-        disk,
-        names::IDENTITY,
-        Bytes::from(format(identity)),
-        Durability::Synced,
-    )?;
-    Ok(disk.sync(&[], &[""])?)
+    Ok(checksummed_file::replace_durably(disk, names::IDENTITY, Bytes::from(format(identity)))?)
 }
 
 /// Changes the id of the log directory, durably. The file is overwritten in place and needs no disk

@@ -97,9 +97,14 @@ pub(crate) fn parse_log_dir(name: &str) -> Option<LogId> {
     canonical.then(|| partition.parse().ok()).flatten().map(|partition| LogId { topic, partition })
 }
 
+/// Returns the log of a directory, which may be set aside.
+pub(crate) fn log_of(dir: &str) -> Option<LogId> {
+    parse_log_dir(dir).or_else(|| Some(parse_aside_dir(dir)?.0))
+}
+
 /// Returns the topic and the partition in the name of a log's directory, which may be set aside.
 pub fn partition_of(dir: &str) -> Option<(&str, i32)> {
-    let log = parse_log_dir(dir).or_else(|| Some(parse_aside_dir(dir)?.0))?;
+    let log = log_of(dir)?;
     let (topic, _) = dir.rsplit_once(&log_dir(log, ""))?;
     Some((topic, log.partition))
 }

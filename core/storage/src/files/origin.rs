@@ -5,7 +5,6 @@
 //! anew at each start, which also reveals a backup that was copied over its files.
 
 use crate::disk::{Disk, DiskResult};
-use crate::files::checksummed_file::Durability;
 use crate::files::{checksummed_file, names};
 
 /// The version of the file's contents.
@@ -25,13 +24,7 @@ pub fn is_copy<D: Disk>(disk: &D) -> DiskResult<bool> {
 
 /// Marks a directory as a copy, durably: a snapshot of a volume keeps the identities of its files.
 pub(crate) fn declare_copy<D: Disk>(disk: &D) -> DiskResult<()> {
-    checksummed_file::replace(
-        disk,
-        names::ORIGIN,
-        checksummed_file::seal(VERSION, &[]),
-        Durability::Synced,
-    )?;
-    disk.sync(&[], &[""])
+    checksummed_file::replace_durably(disk, names::ORIGIN, checksummed_file::seal(VERSION, &[]))
 }
 
 /// Marks a directory as an original. The next sync of the directory makes that durable.

@@ -11,8 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::disk::{Disk, DiskResult};
 use crate::error::StorageError;
 use crate::error::{RecoveryPointError, Refusal};
-use crate::files::checksummed_file::{self, Durability};
-use crate::files::names;
+use crate::files::{checksummed_file, names};
 use crate::migrate;
 use crate::ops::{EpochStart, SegmentSpan};
 use crate::segment::index::IndexSum;
@@ -117,8 +116,7 @@ pub(crate) struct Witness {
 /// Writes an encoded recovery point in place of the previous one: the file is synced and renamed,
 /// then the directory is synced. If the disk is full, the previous recovery point stays.
 pub(crate) fn save<D: Disk>(disk: &D, file: Bytes) -> DiskResult<()> {
-    checksummed_file::replace(disk, names::RECOVERY_POINT, file, Durability::Synced)?;
-    disk.sync(&[], &[""])
+    checksummed_file::replace_durably(disk, names::RECOVERY_POINT, file)
 }
 
 /// Records in the existing file that another run has begun, without using disk space. The `ending`

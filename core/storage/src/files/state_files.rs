@@ -25,19 +25,14 @@ pub(crate) fn save<D: Disk>(disk: &D, file: StateFile, contents: Option<&[u8]>) 
     let Some(contents) = contents else {
         return checksummed_file::remove_if_there(disk, name(file));
     };
-    let write = |durability| {
-        checksummed_file::replace(
-            disk,
-            name(file),
-            checksummed_file::seal(VERSION, contents),
-            durability,
-        )
-    };
+    let sealed = checksummed_file::seal(VERSION, contents);
 
     let saved = match file {
-        StateFile::ScrubPosition => write(Durability::Unsynced),
+        StateFile::ScrubPosition => {
+            checksummed_file::replace(disk, name(file), sealed, Durability::Unsynced)
+        }
         StateFile::UsedRecoveryFlag => {
-            write(Durability::Synced).and_then(|()| disk.sync(&[], &[""]))
+            checksummed_file::replace_durably(disk, name(file), sealed)
         }
     };
     if saved.as_ref().is_err_and(DiskError::is_shortage) { Ok(()) } else { saved }

@@ -25,14 +25,9 @@ const ATTEMPTS: usize = 5;
 const MAX_SKIPPED_BYTES: usize = 16 << 20;
 
 /// Reads the logs of one directory from any thread. Clones share their caches.
+#[derive(Clone)]
 pub struct Reader<D: Disk> {
     pub(crate) shared: SharedLogs<D>,
-}
-
-impl<D: Disk> Clone for Reader<D> {
-    fn clone(&self) -> Self {
-        Reader { shared: self.shared.clone() }
-    }
 }
 
 /// The result of a read, with the segments that it came from. [`Reader::stands`] checks later
@@ -283,7 +278,7 @@ impl<D: Disk> Reader<D> {
         from: Offset,
         budget: usize,
     ) -> Result<BatchScanner<'_, D>, ReadError> {
-        let place = self.place(state, view, from)?;
+        let place = self.with_indexes(state, view, |indexes| indexes.place(from))?;
         let chunk = budget.saturating_add(view.interval as usize).clamp(CHUNK.0, CHUNK.1);
         let scanner = self.scanner_from(view, place, chunk)?;
         let Some(place) = place else { return Ok(scanner) };
@@ -300,15 +295,6 @@ impl<D: Disk> Reader<D> {
                 self.scanner_from(view, again.place(from), chunk)
             }
         }
-    }
-
-    fn place(
-        &self,
-        state: &RwLock<LogState>,
-        view: &SegmentView,
-        from: Offset,
-    ) -> Result<Option<IndexEntry>, ReadError> {
-        self.with_indexes(state, view, |indexes| indexes.place(from))
     }
 
     /// Runs `ask` on the indexes of a segment, which are in memory or read from disk.

@@ -72,7 +72,7 @@ impl<D: Disk> Reader<D> {
     ) -> Result<Option<Found>, ReadError> {
         let (start, views) = views(state, log)?;
         for view in views.iter().filter(|v| v.span.max_timestamp >= time && v.span.base < below) {
-            let known_older = self.older_than(state, view, time)?;
+            let known_older = self.with_indexes(state, view, |i| i.older_than(time))?;
             let from = known_older.unwrap_or(view.span.base).max(start);
             let mut scanner = self.scanner_at(state, view, from, CHUNK)?;
 
@@ -205,15 +205,6 @@ impl<D: Disk> Reader<D> {
         }
 
         Ok(None)
-    }
-
-    fn older_than(
-        &self,
-        state: &RwLock<LogState>,
-        view: &SegmentView,
-        time: Timestamp,
-    ) -> Result<Option<Offset>, ReadError> {
-        self.with_indexes(state, view, |i| i.older_than(time))
     }
 }
 

@@ -63,23 +63,6 @@ impl Block {
     }
 }
 
-impl RemoteObject {
-    /// Downloads the batches of a range that are in one block, without a cache.
-    ///
-    /// # Errors
-    /// The object is missing or damaged, or the store has failed.
-    pub fn read(&self, store: &dyn ObjectStore, range: &LogRange) -> RemoteResult<Chunks> {
-        let index = self.read_index(store)?;
-
-        match index.block_after(range.from) {
-            Some(number) => {
-                Ok(self.read_block(store, &index.blocks[number])?.read(&index, range).0)
-            }
-            None => Ok(skip(range.from, self.segment.end)),
-        }
-    }
-}
-
 impl RemoteLookup {
     /// Searches the object. Returns `None` if no record matches.
     ///

@@ -1,9 +1,11 @@
 //! A cache of open segment files, and of indexes read from disk.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
+use std::sync::{Arc, RwLock};
 
 use quipu_protocol::ids::{LogId, Offset};
+
+use crate::locks::write;
 
 /// One state of one segment. A segment that is truncated, or created again at the same offset, gets
 /// another `generation`, so that a file or index which a slow reader caches late is never used for
@@ -28,6 +30,7 @@ impl SegmentKey {
 
 /// A cache that drops the least recently used entries when their total cost exceeds its capacity.
 /// Clones share it.
+#[derive(Clone)]
 pub(crate) struct Cache<V> {
     shared: Arc<RwLock<Held<V>>>,
 }
@@ -48,12 +51,6 @@ struct Entry<V> {
     queued_at: u64,
 }
 
-impl<V> Clone for Cache<V> {
-    fn clone(&self) -> Self {
-        Cache { shared: Arc::clone(&self.shared) }
-    }
-}
-
 impl<V: Clone> Cache<V> {
     /// Creates an empty cache for entries with a total cost of `room`.
     pub(crate) fn new(room: usize) -> Cache<V> {
@@ -64,7 +61,7 @@ impl<V: Clone> Cache<V> {
 
     /// Returns the value of this key and marks it as the most recently used.
     pub(crate) fn get(&self, key: &SegmentKey) -> Option<V> {
-        let held = &mut *self.lock();
+        let held = &mut *write(&self.shared);
         let entry = held.by_key.get_mut(key)?;
 
         held.tick += 1;
@@ -74,7 +71,7 @@ impl<V: Clone> Cache<V> {
 
     /// Adds a value, and drops the least recently used ones while the total cost is too high.
     pub(crate) fn put(&self, key: SegmentKey, value: V, cost: usize) {
-        let mut held = self.lock();
+        let mut held = write(&self.shared);
         held.put(key, value, cost);
         while held.cost > held.room && held.by_age.len() > 1 {
             held.evict_or_requeue();
@@ -83,27 +80,21 @@ impl<V: Clone> Cache<V> {
 
     /// Drops one entry.
     pub(crate) fn forget(&self, key: &SegmentKey) {
-        self.lock().drop_key(key);
+        write(&self.shared).drop_key(key);
     }
 
     /// Drops all entries.
     pub(crate) fn forget_all(&self) {
-        let mut held = self.lock();
+        let mut held = write(&self.shared);
         (held.cost, held.by_key, held.by_age) = (0, BTreeMap::new(), BTreeMap::new());
     }
 
     /// Drops all entries of one log.
     pub(crate) fn forget_log(&self, log: LogId) {
-        let mut held = self.lock();
+        let mut held = write(&self.shared);
         let keys: Vec<SegmentKey> =
             SegmentKey::of_log(&held.by_key, log).map(|(key, _)| *key).collect();
         keys.iter().for_each(|key| held.drop_key(key));
-    }
-
-    fn lock(&self) -> RwLockWriteGuard<'_, Held<V>> {
-        // No operation in here can panic halfway, so the cache is valid even if another thread has
-        // panicked.
-        self.shared.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -158,7 +149,7 @@ mod tests {
         cache.put(key(4), 4, 100);
         assert_eq!((cache.get(&key(4)), cache.get(&key(3))), (Some(4), None), "one is always kept");
         cache.forget(&key(4));
-        assert_eq!(cache.lock().cost, 0);
+        assert_eq!(write(&cache.shared).cost, 0);
     }
 
     #[test]
@@ -173,6 +164,9 @@ mod tests {
         (0..3).for_each(|n| cache.put(key(n), n, 1));
         cache.put(other, 7, 1);
         cache.forget_log(LogId::METADATA);
-        assert_eq!((cache.get(&key(0)), cache.get(&other), cache.lock().cost), (None, Some(7), 1));
+        assert_eq!(
+            (cache.get(&key(0)), cache.get(&other), write(&cache.shared).cost),
+            (None, Some(7), 1)
+        );
     }
 }

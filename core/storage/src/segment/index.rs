@@ -159,8 +159,8 @@ impl Indexes {
         self.times.retain(|(_, relative)| self.base + i64::from(*relative) < to);
         self.aborted.retain(|aborted| aborted.last_offset < to);
         self.restart();
-        let (relative, position) = *self.offsets.last()?;
-        Some(IndexEntry { last: self.base + i64::from(relative), position: u64::from(position) })
+
+        self.place(Offset(i64::MAX))
     }
 
     /// Indexes a batch again. The last entry may already be about this batch.

@@ -15,6 +15,7 @@ use crate::segment::index::Indexes;
 use crate::segment::log_state::{LogState, SegmentView};
 
 /// The logs of a log directory, with caches of open files and indexes.
+#[derive(Clone)]
 pub(crate) struct SharedLogs<D: Disk> {
     pub(crate) disk: D,
     logs: Arc<RwLock<BTreeMap<LogId, Arc<RwLock<LogState>>>>>,
@@ -24,19 +25,6 @@ pub(crate) struct SharedLogs<D: Disk> {
     pub(crate) unreadable: Arc<RwLock<BTreeMap<LogId, Offset>>>,
     /// The names in the root under which records may be set aside, and how often each was noted.
     kept: Arc<RwLock<BTreeMap<String, u64>>>,
-}
-
-impl<D: Disk> Clone for SharedLogs<D> {
-    fn clone(&self) -> Self {
-        SharedLogs {
-            disk: self.disk.clone(),
-            logs: Arc::clone(&self.logs),
-            files: self.files.clone(),
-            indexes: self.indexes.clone(),
-            unreadable: Arc::clone(&self.unreadable),
-            kept: Arc::clone(&self.kept),
-        }
-    }
 }
 
 impl<D: Disk> SharedLogs<D> {

@@ -4,7 +4,6 @@ use std::sync::LazyLock;
 
 use base64ct::{Base64, Encoding};
 use regex::Regex;
-use rustls_pki_types::PrivateKeyDer;
 
 use super::contents::{Contents, Passwords};
 use super::encryption::{Password, decrypt_key};
@@ -38,7 +37,8 @@ pub fn read(text: &str, passwords: Passwords<'_>) -> Result<Contents, KeystoreEr
             ("CERTIFICATE", _) => contents.certificates.push(der.into()),
             ("ENCRYPTED PRIVATE KEY", Some(text)) => {
                 let password = Password { text, max_iterations: passwords.max_iterations };
-                contents.keys.push(decrypt(&der, password)?);
+                let key = decrypt_key(&der, password).ok_or(KeystoreError::PemKeyPassword)?;
+                contents.keys.push(key);
             }
             (key, Some(_)) if key.ends_with("PRIVATE KEY") => {
                 let key = der.try_into().map_err(|reason| KeystoreError::InvalidKey { reason })?;
@@ -74,10 +74,6 @@ pub fn blocks(text: &str) -> Result<Vec<(String, Vec<u8>)>, KeystoreError> {
 /// Returns whether a line begins a block.
 pub(super) fn has_block(bytes: &[u8]) -> bool {
     bytes.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"-----BEGIN "))
-}
-
-fn decrypt(der: &[u8], password: Password<'_>) -> Result<PrivateKeyDer<'static>, KeystoreError> {
-    decrypt_key(der, password).ok_or(KeystoreError::PemKeyPassword)
 }
 
 #[test]

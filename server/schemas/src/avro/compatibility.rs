@@ -44,14 +44,14 @@ impl<'a> Comparison<'a> {
                 Some(branch) => self.types(branch, writer, place),
                 None => self.add(format!(
                     "{place} may be {}, which the reader's union lacks",
-                    name(writer)
+                    writer.label()
                 )),
             },
             _ if !self.matches(reader, writer) => {
                 self.add(format!(
                     "{place} is written as {}, and read as {}",
-                    name(writer),
-                    name(reader)
+                    writer.label(),
+                    reader.label()
                 ));
             }
             (Type::Array(reader, _), Type::Array(writer, _))
@@ -69,7 +69,7 @@ impl<'a> Comparison<'a> {
     fn branch(&self, branches: &'a [Type], writer: &Type) -> Option<&'a Type> {
         let matching = || branches.iter().filter(|branch| self.matches(branch, writer));
 
-        matching().find(|branch| name(branch) == name(writer)).or_else(|| matching().next())
+        matching().find(|branch| branch.label() == writer.label()).or_else(|| matching().next())
     }
 
     /// Returns whether two types are of one kind and name, or the writer's is promoted to the reader's.
@@ -140,15 +140,5 @@ impl<'a> Comparison<'a> {
         if self.reasons.len() < REASONS {
             self.reasons.push(reason);
         }
-    }
-}
-
-fn name(of: &Type) -> &str {
-    match of {
-        Type::Primitive(name, _) => name,
-        Type::Array(..) => "array",
-        Type::Map(..) => "map",
-        Type::Union(_) => "union",
-        Type::Named(name) => name,
     }
 }

@@ -84,6 +84,17 @@ impl Model {
 }
 
 impl Type {
+    /// Returns its full name, or else its keyword.
+    pub(super) fn label(&self) -> &str {
+        match self {
+            Type::Primitive(name, _) => name,
+            Type::Array(..) => "array",
+            Type::Map(..) => "map",
+            Type::Union(_) => "union",
+            Type::Named(name) => name,
+        }
+    }
+
     /// Returns the name of a record, an enum or a fixed type, without its namespace.
     pub(super) fn name(&self) -> Option<&str> {
         let Type::Named(full_name) = self else { return None };

@@ -41,9 +41,7 @@ pub(super) fn wrapper<'a>(
     }
 
     match branch {
-        Type::Primitive(name, _) => Some(name),
-        Type::Array(..) => Some("array"),
-        Type::Map(..) => Some("map"),
+        Type::Primitive(..) | Type::Array(..) | Type::Map(..) => Some(branch.label()),
         Type::Named(full_name) if others().any(|it| it.name() == branch.name()) => Some(full_name),
         Type::Named(_) | Type::Union(_) => branch.name(),
     }
@@ -51,13 +49,7 @@ pub(super) fn wrapper<'a>(
 
 /// Returns whether a wrapper names a branch.
 pub(super) fn is_called(branch: &Type, name: &str) -> bool {
-    match branch {
-        Type::Primitive(own, _) => *own == name,
-        Type::Array(..) => name == "array",
-        Type::Map(..) => name == "map",
-        Type::Named(own) => own == name || branch.name() == Some(name),
-        Type::Union(_) => false,
-    }
+    !matches!(branch, Type::Union(_)) && (branch.label() == name || branch.name() == Some(name))
 }
 
 /// Returns whether the encoder may accept a value of this kind for a branch.
