@@ -96,5 +96,5 @@ pub(crate) fn successor(
 /// Returns the record that makes another in-sync replica the leader.
 pub(crate) fn new_leader(log: LogId, leader: BrokerId) -> MetadataRecord {
     let change = PartitionChange { leader: Some(Some(leader)), ..PartitionChange::default() };
-    MetadataRecord::PartitionChanged { topic: log.topic, partition: log.partition, change }
+    MetadataRecord::partition_changed(log, change)
 }

@@ -39,8 +39,8 @@ pub(crate) fn decide_isr(
 
         let asked = asked_isr(metadata, (from, run), log, &proposal);
         match alter_partition(&controller.view(metadata), &asked) {
-            Ok((record, _)) => records.extend(record),
-            Err((code, _)) => refused.push((log, proposal.partition_epoch, not_changed(code))),
+            Ok(record) => records.extend(record),
+            Err(code) => refused.push((log, proposal.partition_epoch, not_changed(code))),
         }
     }
 

@@ -27,7 +27,7 @@ impl ActiveController {
             let percent = view.config.cluster.imbalance_percent;
             // A leaderless partition is never one whose leader is replaced.
             let fit = |broker| self.is_fit_to_lead(metadata, broker, step.now.mono);
-            records.extend(rebalance(&view, Some(percent), at_once, fit));
+            records.extend(rebalance(&view, percent, at_once, fit));
         }
 
         if records.is_empty() {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use quipu_log::replica::messages::Incarnation;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::leader_selection::Target;
-use quipu_metadata::cluster::view::{ControllerView, Movement};
+use quipu_metadata::cluster::view::ControllerView;
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_step::step_context::StepContext;
 
@@ -45,12 +45,7 @@ pub(crate) fn intact_reported(
             let mut target = Target::of(state);
 
             target.end_reassignment();
-            records.extend(view.change(
-                (topic, log.partition, state),
-                target,
-                None,
-                Movement::default(),
-            ));
+            records.extend(view.change((topic, log.partition, state), target, None));
             active.intact.remove(&log);
         }
     }

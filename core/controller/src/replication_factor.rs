@@ -10,7 +10,6 @@ use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::leader_selection::Target;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_metadata::cluster::records::MetadataRecord;
-use quipu_metadata::cluster::view::Movement;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::ErrorCode;
@@ -199,12 +198,7 @@ fn more_replicas(
         }
 
         let target = with_more(state, wanted, &mut load);
-        records.extend(view.change(
-            (topic, partition as i32, state),
-            target,
-            None,
-            Movement::default(),
-        ));
+        records.extend(view.change((topic, partition as i32, state), target, None));
     }
 
     (records, waits)

@@ -11,7 +11,7 @@ use quipu_metadata::cluster::leader_selection::{Election, Target};
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_metadata::cluster::reassign::{Reassignment, reassign};
 use quipu_metadata::cluster::records::MetadataRecord;
-use quipu_metadata::cluster::view::{ControllerView, Movement};
+use quipu_metadata::cluster::view::ControllerView;
 use quipu_protocol::ids::{BrokerId, LogId};
 
 use crate::balancer::leader_turns::LeaderTurns;
@@ -221,7 +221,7 @@ impl<'a> Mover<'a> {
 
         let election = if is_fit { Election::Preferred } else { Election::Online };
         let place = (topic, log.partition, state);
-        self.records.extend(self.view.change(place, target, Some(election), Movement::default()));
+        self.records.extend(self.view.change(place, target, Some(election)));
     }
 }
 

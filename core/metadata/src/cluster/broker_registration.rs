@@ -126,8 +126,7 @@ fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(),
 
     let names: BTreeSet<&str> = request.endpoints.iter().map(|e| e.listener.as_str()).collect();
     if names.is_empty() {
-        check_controller(view, request.broker)
-            .map_err(|why| (ErrorCode::INVALID_REGISTRATION, why.to_string()))?;
+        check_controller(view, request.broker)?;
     } else if names.len() != request.endpoints.len() {
         let why = "Each listener of a broker needs its own name.";
         return Err((ErrorCode::INVALID_REGISTRATION, why.into()));
@@ -143,18 +142,8 @@ fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(),
     }
 }
 
-/// The reason why a node may not register as a dedicated controller.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-enum ControllerRoleError {
-    #[error(
-        "Node {node} has process.roles=controller, but it holds a replica of {topic}-{index}; \
-         start it as a broker, and run `quipu cluster reassign --from {node}` first."
-    )]
-    HoldsReplica { node: BrokerId, topic: String, index: i32 },
-}
-
 /// Checks that a node may register as a dedicated controller.
-fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), ControllerRoleError> {
+fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), ApiError> {
     let nodes = view.image.brokers();
     if nodes.get(&node).is_some_and(Registration::is_controller_only) {
         return Ok(());
@@ -162,7 +151,12 @@ fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), Con
     if let Some((topic, index, _)) =
         view.image.partitions().find(|(.., state)| state.replicas.contains(&node))
     {
-        return Err(ControllerRoleError::HoldsReplica { node, topic: topic.name.clone(), index });
+        let why = format!(
+            "Node {node} has process.roles=controller, but it holds a replica of {}-{index}; \
+             start it as a broker, and run `quipu cluster reassign --from {node}` first.",
+            topic.name
+        );
+        return Err((ErrorCode::INVALID_REGISTRATION, why));
     }
 
     Ok(())

@@ -89,19 +89,14 @@ impl CompactionReports {
         if !left_behind.is_empty() {
             let change =
                 PartitionChange { leader: Some(state.leader), ..PartitionChange::default() };
-            records.push(MetadataRecord::PartitionChanged {
-                topic: log.topic,
-                partition: log.partition,
-                change,
-            });
+            records.push(MetadataRecord::partition_changed(log, change));
         }
         Some(Raise { records, left_behind })
     }
 
     /// Forgets the partitions of a deleted topic.
     pub fn forget(&mut self, topic: TopicId) {
-        let all = LogId { topic, partition: 0 }..=LogId { topic, partition: i32::MAX };
-        self.0.extract_if(all, |_, _| true).for_each(drop);
+        self.0.extract_if(LogId::all_of(topic), |_, _| true).for_each(drop);
     }
 }
 

@@ -77,7 +77,7 @@ impl MetadataImage {
     }
 
     /// Returns the defaults for topics that are in effect, as far as they are set.
-    pub(super) fn defaults_in_effect(&self) -> BTreeMap<String, String> {
+    pub fn defaults_in_effect(&self) -> BTreeMap<String, String> {
         let cluster = &self.safeguards.settings;
         let in_effect = |def: &ConfigDef| {
             let values = self.values(cluster, def);

@@ -11,7 +11,7 @@ use crate::cluster::api_error::ApiError;
 use crate::cluster::leader_selection::{Election, Target};
 use crate::cluster::partition::PartitionState;
 use crate::cluster::records::MetadataRecord;
-use crate::cluster::view::{ControllerView, Movement};
+use crate::cluster::view::ControllerView;
 
 /// Decides an ElectLeaders request for one partition: elects the preferred leader, or any leader
 /// where there is none (KIP-183, KIP-460).
@@ -42,7 +42,7 @@ pub fn elect(
         ));
     }
 
-    let record = view.change(place, Target::of(state), Some(election), Movement::default());
+    let record = view.change(place, Target::of(state), Some(election));
     record.ok_or_else(|| match election {
         Election::Preferred => (
             ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
@@ -87,20 +87,11 @@ pub fn elect_chosen(
     let mut records = Vec::new();
     if prepared != *state {
         let change = state.difference(&prepared, false);
-        records.push(MetadataRecord::PartitionChanged {
-            topic: log.topic,
-            partition: log.partition,
-            change,
-        });
+        records.push(MetadataRecord::partition_changed(log, change));
     }
 
     let election = Some(Election::Chosen(leader));
-    records.extend(view.change(
-        (topic, log.partition, &prepared),
-        Target::of(state),
-        election,
-        Movement::default(),
-    ));
+    records.extend(view.change((topic, log.partition, &prepared), Target::of(state), election));
     records
 }
 
@@ -109,8 +100,7 @@ pub fn elect_chosen(
 /// `ReplicationControlManager.maybeElectUncleanLeaders`). Returns at most `limit` records.
 pub fn elect_leaderless(view: &ControllerView<'_>, limit: usize) -> Vec<MetadataRecord> {
     let leaderless = view.image.partitions().filter(|(.., state)| state.leader.is_none());
-    let elected = leaderless
-        .filter_map(|place| view.change(place, Target::of(place.2), None, Movement::default()));
+    let elected = leaderless.filter_map(|place| view.change(place, Target::of(place.2), None));
     elected.take(limit).collect()
 }
 
@@ -119,38 +109,30 @@ pub fn elect_leaderless(view: &ControllerView<'_>, limit: usize) -> Vec<Metadata
 /// batch, after those that change the configs.
 pub fn settle_eligible(view: &ControllerView<'_>) -> Vec<MetadataRecord> {
     let held = view.image.partitions().filter(|(.., state)| !state.elr.is_empty());
-    held.filter_map(|place| view.change(place, Target::of(place.2), None, Movement::default()))
-        .collect()
+    held.filter_map(|place| view.change(place, Target::of(place.2), None)).collect()
 }
 
-/// Returns leadership to preferred leaders that may lead. With `over_percent`, this is done only
-/// for brokers whose share of lost leaderships exceeds it
-/// (`leader.imbalance.per.broker.percentage`), with `None` for all. Brokers that are not `fit` get
-/// nothing back.
+/// Returns leadership to preferred leaders that may lead, for brokers whose share of lost
+/// leaderships exceeds `over_percent` (`leader.imbalance.per.broker.percentage`). Brokers that are
+/// not `fit` get nothing back.
 ///
 /// Returns at most `limit` records and leaves the rest to the next call (Kafka:
 /// `MAX_ELECTIONS_PER_IMBALANCE`, 1000).
 pub fn rebalance(
     view: &ControllerView<'_>,
-    over_percent: Option<u32>,
+    over_percent: u32,
     limit: usize,
     fit: impl Fn(BrokerId) -> bool,
 ) -> Vec<MetadataRecord> {
-    let wanting = over_percent.map(|percent| imbalanced(view, percent));
+    let wanting = imbalanced(view, over_percent);
     let preferred = |state: &PartitionState| state.replicas.first().copied();
     let chosen = view.image.partitions().filter(|(.., state)| {
-        let wants =
-            |broker| wanting.as_ref().is_none_or(|list| list.contains(&broker)) && fit(broker);
+        let wants = |broker| wanting.contains(&broker) && fit(broker);
         is_misled(state) && preferred(state).is_some_and(wants)
     });
 
     let moved = chosen.filter_map(|place| {
-        let record = view.change(
-            place,
-            Target::of(place.2),
-            Some(Election::Preferred),
-            Movement::default(),
-        )?;
+        let record = view.change(place, Target::of(place.2), Some(Election::Preferred))?;
 
         // If the preferred leader may not lead yet, another election is of no use.
         let MetadataRecord::PartitionChanged { change, .. } = &record else { return None };

@@ -6,7 +6,6 @@ use quipu_protocol::time::Instant;
 use quipu_protocol::wire::error::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::api_error::ApiError;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::view::ControllerView;
@@ -47,7 +46,7 @@ pub fn heartbeat(
     beat: Heartbeat,
     now: Instant,
     end: Offset,
-) -> Result<(BrokerControlState, Vec<MetadataRecord>), ApiError> {
+) -> Result<(BrokerControlState, Vec<MetadataRecord>), ErrorCode> {
     check_run(view, beat.broker, beat.incarnation)?;
     let registration = &view.image.brokers()[&beat.broker];
     liveness.touch(beat.broker, beat.incarnation, beat.applied, now);
@@ -107,16 +106,12 @@ pub fn check_run(
     view: &ControllerView<'_>,
     broker: BrokerId,
     incarnation: u64,
-) -> Result<(), ApiError> {
+) -> Result<(), ErrorCode> {
     match view.image.brokers().get(&broker) {
-        None => Err((
-            ErrorCode::BROKER_ID_NOT_REGISTERED,
-            format!("Broker ID {broker} is not currently registered."),
-        )),
-        Some(registration) if registration.incarnation != incarnation => Err((
-            ErrorCode::STALE_BROKER_EPOCH,
-            format!("Broker {broker} has restarted; this request is from its previous run."),
-        )),
+        None => Err(ErrorCode::BROKER_ID_NOT_REGISTERED),
+        Some(registration) if registration.incarnation != incarnation => {
+            Err(ErrorCode::STALE_BROKER_EPOCH)
+        }
         Some(_) => Ok(()),
     }
 }

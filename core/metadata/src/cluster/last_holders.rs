@@ -46,11 +46,6 @@ impl MetadataImage {
         }
     }
 
-    /// Returns the holder of a partition that has no eligible leader.
-    pub fn holder(&self, log: LogId) -> Option<Holder> {
-        self.holders.get(&log).copied()
-    }
-
     /// Returns the records that make a broker eligible again for the partitions whose holder is
     /// this directory. An out-of-date copy of the directory does not count: it lacks the mark that
     /// was recorded.
@@ -68,13 +63,9 @@ impl MetadataImage {
                 && runs.contains(&holder.mark)
         });
 
-        let eligible = |(log, _): (&LogId, &Holder)| MetadataRecord::PartitionChanged {
-            topic: log.topic,
-            partition: log.partition,
-            change: PartitionChange { elr: Some(vec![broker]), ..PartitionChange::default() },
-        };
+        let eligible = PartitionChange { elr: Some(vec![broker]), ..PartitionChange::default() };
 
-        back.map(eligible).collect()
+        back.map(|(log, _)| MetadataRecord::partition_changed(*log, eligible.clone())).collect()
     }
 }
 

@@ -6,7 +6,6 @@ use quipu_protocol::ids::{BrokerId, LeaderEpoch};
 use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::error::ErrorCode;
 
-use crate::cluster::api_error::ApiError;
 use crate::cluster::heartbeats::check_run;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::view::ControllerView;
@@ -58,13 +57,11 @@ pub fn grant_from(
     broker: BrokerId,
     incarnation: u64,
     lowest: i64,
-) -> Result<MetadataRecord, ApiError> {
+) -> Result<MetadataRecord, ErrorCode> {
     check_run(view, broker, incarnation)?;
 
     let first = view.image.next_producer_id().max(lowest);
-    let Some(end) = first.checked_add(BLOCK) else {
-        return Err((ErrorCode::UNKNOWN_SERVER_ERROR, "All producer ids are allocated.".into()));
-    };
+    let end = first.checked_add(BLOCK).ok_or(ErrorCode::UNKNOWN_SERVER_ERROR)?;
     Ok(MetadataRecord::ProducerIdsGranted { broker, incarnation, first, end })
 }
 
@@ -96,7 +93,7 @@ mod tests {
         assert_eq!(grant_from(&view, BrokerId(1), 5, 1000), Ok(granted(1700)));
         assert_eq!(grant_from(&view, BrokerId(1), 5, 9000), Ok(granted(9000)));
 
-        let code = |broker, run| grant_from(&view, BrokerId(broker), run, 0).unwrap_err().0;
+        let code = |broker, run| grant_from(&view, BrokerId(broker), run, 0).unwrap_err();
         assert_eq!(
             (code(1, 4), code(2, 5)),
             (ErrorCode::STALE_BROKER_EPOCH, ErrorCode::BROKER_ID_NOT_REGISTERED)

@@ -12,7 +12,7 @@ use crate::cluster::leader_selection::Target;
 use crate::cluster::partition::PartitionState;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::topics::one_assignment;
-use crate::cluster::view::{ControllerView, Movement, PartitionPlace};
+use crate::cluster::view::{ControllerView, PartitionPlace};
 
 /// A request to reassign one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub fn reassign(
     let left = |b: &BrokerId| target.replicas.contains(b);
     let mut whole = state.isr.iter().chain(&state.elr).peekable();
     let nothing_left = whole.peek().is_some() && !whole.any(left);
-    let record = view.change(place, target.clone(), None, Movement::default());
+    let record = view.change(place, target.clone(), None);
     let ends_leadership = matches!(&record, Some(MetadataRecord::PartitionChanged { change, .. })
         if change.leader == Some(None) && state.leader.is_some());
     if nothing_left || ends_leadership {
@@ -96,7 +96,7 @@ pub fn reassign(
     if dropped.is_empty() {
         return Ok(record);
     }
-    Ok(view.change(place, keep_until_checked(target, state, &dropped), None, Movement::default()))
+    Ok(view.change(place, keep_until_checked(target, state, &dropped), None))
 }
 
 /// Keeps the new replicas that have been in sync until the others are known to be intact. They

@@ -267,6 +267,11 @@ pub enum MetadataRecordError {
 }
 
 impl MetadataRecord {
+    /// Returns the record for a change of a partition.
+    pub fn partition_changed(log: LogId, change: PartitionChange) -> MetadataRecord {
+        MetadataRecord::PartitionChanged { topic: log.topic, partition: log.partition, change }
+    }
+
     /// Returns the record that tells clients that the cluster may have gone back in time.
     pub fn restored_at(now: Timestamp) -> MetadataRecord {
         let value = Some(now.0.max(1).to_string());

@@ -39,11 +39,6 @@ impl MetadataImage {
         !self.safeguards.settings.is_empty()
     }
 
-    /// Returns the defaults for topics that a restored cluster inherits.
-    pub fn restored_defaults(&self) -> BTreeMap<String, String> {
-        self.defaults_in_effect()
-    }
-
     /// Returns a config with the defaults for topics that were in effect.
     pub fn restored_config(&self) -> BrokerConfig {
         let mut settings = Settings::new();

@@ -28,13 +28,13 @@ pub struct ControllerView<'a> {
 
 /// Brokers whose state changes with a decision.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Movement<'a> {
+struct Movement<'a> {
     /// Brokers that may no longer lead, whatever the image says.
-    pub leaves: &'a [BrokerId],
+    leaves: &'a [BrokerId],
     /// A broker that may lead, whatever the image says.
-    pub joins: Option<BrokerId>,
+    joins: Option<BrokerId>,
     /// A replica that has lost records.
-    pub lost: Option<Lost>,
+    lost: Option<Lost>,
 }
 
 impl<'a> ControllerView<'a> {
@@ -42,6 +42,15 @@ impl<'a> ControllerView<'a> {
     /// `Online`, or `Unclean` if the topic's configs allow that (Kafka:
     /// `ReplicationControlManager.generateLeaderAndIsrUpdates`).
     pub fn change(
+        &self,
+        place: PartitionPlace<'_>,
+        target: Target,
+        election: Option<Election>,
+    ) -> Option<MetadataRecord> {
+        self.change_with(place, target, election, Movement::default())
+    }
+
+    fn change_with(
         &self,
         place: PartitionPlace<'_>,
         target: Target,
@@ -108,7 +117,7 @@ impl<'a> ControllerView<'a> {
                 state.replicas.iter().copied().filter(|id| brokers.contains(id)).collect();
             let target = leaves.iter().copied().fold(Target::of(state), Target::without);
 
-            self.change(place, target, None, Movement { leaves: &leaves, joins: None, lost })
+            self.change_with(place, target, None, Movement { leaves: &leaves, joins: None, lost })
         };
         self.image.partitions().filter(|(.., state)| is_touched(state)).filter_map(change).collect()
     }
@@ -136,7 +145,7 @@ impl<'a> ControllerView<'a> {
         min_isr.check(state.isr.len() - 1, state.replicas.len()).ok()?;
 
         let target = Target::of(state).without(broker);
-        self.change((topic, log.partition, state), target, None, Movement::default())
+        self.change((topic, log.partition, state), target, None)
     }
 
     /// Replaces a damaged replica: the other replicas continue without it, in a new leader epoch.
@@ -163,14 +172,15 @@ impl<'a> ControllerView<'a> {
 
         let movement = Movement { leaves: &[broker], joins: None, lost: Some(Lost::Some(broker)) };
         let target = Target::of(state).without(broker);
-        let mut change = match self.change((topic, log.partition, state), target, None, movement) {
-            Some(MetadataRecord::PartitionChanged { change, .. }) => change,
-            _ => PartitionChange::default(),
-        };
+        let mut change =
+            match self.change_with((topic, log.partition, state), target, None, movement) {
+                Some(MetadataRecord::PartitionChanged { change, .. }) => change,
+                _ => PartitionChange::default(),
+            };
 
         // A leader that stays must forget how far the damaged log went.
         change.leader.get_or_insert(state.leader);
-        Some(MetadataRecord::PartitionChanged { topic: topic.id, partition: log.partition, change })
+        Some(MetadataRecord::partition_changed(log, change))
     }
 
     /// Leaves a partition without a leader if the leader's log is offline and it has no successor.
@@ -188,7 +198,7 @@ impl<'a> ControllerView<'a> {
         }
 
         let target = Target::of(state).without(broker);
-        self.change((topic, log.partition, state), target, None, Movement::default())
+        self.change((topic, log.partition, state), target, None)
     }
 
     /// Elects a broker that is unfenced now for partitions that have no leader, where it may lead.
@@ -196,7 +206,7 @@ impl<'a> ControllerView<'a> {
         let movement = Movement { joins: Some(broker), ..Movement::default() };
         let leaderless = self.image.partitions().filter(|(.., state)| state.leader.is_none());
         leaderless
-            .filter_map(|place| self.change(place, Target::of(place.2), None, movement))
+            .filter_map(|place| self.change_with(place, Target::of(place.2), None, movement))
             .collect()
     }
 }

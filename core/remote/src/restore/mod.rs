@@ -377,7 +377,7 @@ fn first_report(choice: &Choice) -> RestoreReport {
             .filter(|it| it.image.differs_in_rules(image))
             .map(|it| it.head.written_at),
         precedes_deletion: choice.deletion.is_some(),
-        defaults: image.has_settings().then(|| image.restored_defaults()),
+        defaults: image.has_settings().then(|| image.defaults_in_effect()),
         brokers: image.former_size(),
         damaged_manifests: choice.damaged.clone(),
         ..RestoreReport::default()

@@ -4,7 +4,7 @@ use quipu_protocol::ids::TopicId;
 
 use super::*;
 use crate::cluster::reassign::{Reassignment, reassign};
-use crate::cluster::tests::{Stage, code, parts, request};
+use crate::cluster::tests::{Stage, parts, request};
 
 fn member(broker: i32, run: u64) -> IsrMember {
     IsrMember { broker: BrokerId(broker), incarnation: run }
@@ -30,15 +30,13 @@ fn stage() -> Stage {
 
 /// Decides a request and applies the result. Returns the error code.
 fn ask(stage: &mut Stage, asked: &AlterPartition) -> ErrorCode {
-    let decided = alter_partition(&stage.view(), asked);
-    decided.map_or_else(
-        |(code, _)| code,
-        |(record, told)| {
+    match alter_partition(&stage.view(), asked) {
+        Ok(record) => {
             stage.fold(record);
-            assert_eq!(*stage.state("t", 0), told, "the answer is what the records come to");
             ErrorCode::NONE
-        },
-    )
+        }
+        Err(code) => code,
+    }
 }
 
 #[test]
@@ -105,7 +103,7 @@ fn fenced_stopping_and_restarted_replicas_stay_out_of_the_isr() {
 fn isr_change_must_come_from_leader_and_name_replicas() {
     let mut stage = stage();
     let good = asked(&stage, &[1, 2]);
-    let refused = |asked: AlterPartition| code(alter_partition(&stage.view(), &asked));
+    let refused = |asked: AlterPartition| alter_partition(&stage.view(), &asked).unwrap_err();
     assert_eq!(
         refused(AlterPartition { leader: member(2, 1), ..good.clone() }),
         ErrorCode::INVALID_REQUEST

@@ -32,7 +32,7 @@ fn preferred_leader_is_elected_on_request() {
 fn grown(stage: &Stage, isr: &[i32]) -> Option<MetadataRecord> {
     let place = stage.view().find("t", 0)?;
     let target = Target { isr: isr.iter().copied().map(BrokerId).collect(), ..Target::of(place.2) };
-    stage.view().change(place, target, None, Movement::default())
+    stage.view().change(place, target, None)
 }
 
 #[test]
@@ -107,13 +107,13 @@ fn rebalance_restores_preferred_leaders_in_limited_steps() {
     (0..3).for_each(|p| led_by_two(&mut stage, "t", p));
     led_by_two(&mut stage, "u", 0);
     assert_eq!(
-        rebalance(&stage.view(), Some(20), 100, |_| true).len(),
+        rebalance(&stage.view(), 20, 100, |_| true).len(),
         3,
         "1 misses 75 %, 3 misses 20 %"
     );
-    assert_eq!(rebalance(&stage.view(), Some(19), 100, |_| true).len(), 4);
-    assert_eq!(rebalance(&stage.view(), None, 2, |_| true).len(), 2);
-    let records = rebalance(&stage.view(), None, 100, |_| true);
+    assert_eq!(rebalance(&stage.view(), 19, 100, |_| true).len(), 4);
+    assert_eq!(rebalance(&stage.view(), 0, 2, |_| true).len(), 2);
+    let records = rebalance(&stage.view(), 0, 100, |_| true);
     stage.fold(records);
     assert!(stage.image.partitions().all(|(.., state)| state.has_preferred_leader()));
 }

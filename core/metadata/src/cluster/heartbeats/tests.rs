@@ -3,7 +3,7 @@
 use quipu_protocol::ids::LeaderEpoch;
 
 use super::*;
-use crate::cluster::tests::{Stage, code, parts, quiet, request};
+use crate::cluster::tests::{Stage, parts, quiet, request};
 
 #[test]
 fn broker_is_unfenced_after_applying_its_registration() {
@@ -78,8 +78,8 @@ fn fencing_a_fenced_broker_changes_nothing() {
 #[test]
 fn heartbeat_of_previous_run_is_stale() {
     let mut stage = Stage::new(&[1]);
-    assert_eq!(code(stage.heartbeat(quiet(1, 9))), ErrorCode::STALE_BROKER_EPOCH);
-    assert_eq!(code(stage.heartbeat(quiet(4, 1))), ErrorCode::BROKER_ID_NOT_REGISTERED);
+    assert_eq!(stage.heartbeat(quiet(1, 9)), Err(ErrorCode::STALE_BROKER_EPOCH));
+    assert_eq!(stage.heartbeat(quiet(4, 1)), Err(ErrorCode::BROKER_ID_NOT_REGISTERED));
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn ask(stage: &mut Stage, replicas: Option<&[i32]>) -> ErrorCode {
 fn catch_up(stage: &mut Stage, isr: &[i32]) {
     let place = stage.view().find("t", 0).unwrap();
     let target = Target { isr: ids(isr), ..Target::of(place.2) };
-    let record = stage.view().change(place, target, None, Movement::default());
+    let record = stage.view().change(place, target, None);
     stage.fold(record);
 }
 

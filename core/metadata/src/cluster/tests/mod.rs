@@ -130,7 +130,7 @@ impl Stage {
     }
 
     /// Handles this heartbeat.
-    pub(super) fn heartbeat(&mut self, beat: Heartbeat) -> Result<BrokerControlState, ApiError> {
+    pub(super) fn heartbeat(&mut self, beat: Heartbeat) -> Result<BrokerControlState, ErrorCode> {
         let now = self.now;
         let end = self.end();
         let view = ControllerView { image: &self.image, config: &self.config };

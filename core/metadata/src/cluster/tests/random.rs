@@ -200,12 +200,11 @@ impl World {
             isr,
         };
         asked.leader_epoch.0 -= stale(&mut self.draw);
-        if let Ok((record, told)) = alter_partition(&self.stage.view(), &asked) {
+        if let Ok(record) = alter_partition(&self.stage.view(), &asked) {
             // A member from an earlier run proves nothing about the disk that the broker has now.
             let current = asked.isr.iter().filter(|m| self.runs[&m.broker.0].0 == m.incarnation);
             let joined = current.map(|m| m.broker).collect();
             self.take("alter", record, Cause::CaughtUp(log, joined));
-            assert_eq!(self.stage.image.partition(log), Some(&told));
         }
     }
 
@@ -275,7 +274,7 @@ impl World {
     fn sweep(&mut self) {
         let records = match self.draw.below(4) {
             0 => elect_leaderless(&self.stage.view(), 100),
-            1 => rebalance(&self.stage.view(), Some(10), 100, |_| true),
+            1 => rebalance(&self.stage.view(), 10, 100, |_| true),
             2 => unregister(&self.stage.view(), BrokerId(self.draw.broker())).unwrap_or_default(),
             _ => {
                 let broker = self.draw.broker();
