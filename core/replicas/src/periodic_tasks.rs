@@ -174,7 +174,9 @@ fn run(
     let rest = (after, std::ops::Bound::Unbounded);
     let at_once = metadata.bounds().logs_per_wake;
     let slice: Vec<LogId> = match task {
-        PeriodicTask::Followers => replicas.replication.watched(rest).take(at_once).collect(),
+        PeriodicTask::Followers => {
+            replicas.replication.watched.range(rest).copied().take(at_once).collect()
+        }
         _ => replicas.partitions.range(rest).map(|(log, _)| *log).take(at_once).collect(),
     };
 

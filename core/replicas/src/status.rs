@@ -11,7 +11,6 @@ use quipu_storage::placement::{LogDirState, Placement};
 
 use crate::Replicas;
 use crate::cleanup::kept_records;
-use crate::condition::Condition;
 use crate::counters::{Produced, ReplicaChanges};
 use crate::damage::scrubber;
 use crate::disks::{offline_dirs, usage_reports};
@@ -112,13 +111,6 @@ impl Replicas {
     /// Returns how often a replica was looked up or passed so far.
     pub fn visits(&self) -> u64 {
         self.partitions.visits()
-    }
-
-    /// Returns whether a log is damaged, or has committed records that its leader lacks.
-    pub fn has_damaged_logs(&self) -> bool {
-        let is_ahead = |it: &Replica| matches!(it.condition, Condition::AheadOfLeader { .. });
-
-        self.damaged_logs().next().is_some() || self.iter().any(is_ahead)
     }
 
     /// Returns the logs that could not be read or written for a while.

@@ -28,12 +28,6 @@ pub struct Summary {
     pub quorum: Option<QuorumView>,
     /// The high watermark and the log end offset of the metadata log.
     pub metadata: (Offset, Offset),
-    /// Whether this run of the broker is registered and not fenced.
-    pub takes_part: bool,
-    /// Why the cluster has refused to register this broker. Empty if it has not.
-    pub refusal: String,
-    /// The cause and the way out, if too few voters have their votes to elect a leader.
-    pub lost_votes: Option<String>,
     /// The brokers that are not fenced, without dedicated controllers.
     pub active_brokers: usize,
     /// The fenced brokers.
@@ -195,13 +189,6 @@ impl Broker {
                 .log(LogId::METADATA)
                 .map(|log| (log.high_watermark(), log.end()))
                 .unwrap_or_default(),
-            takes_part: metadata.takes_part(),
-            lost_votes: membership.lost_votes().map(str::to_string),
-            refusal: if metadata.is_registered() {
-                String::new()
-            } else {
-                membership.lifecycle().refused().to_owned()
-            },
             active_brokers: brokers.clone().filter(|broker| !broker.fenced).count(),
             fenced_brokers: brokers.filter(|broker| broker.fenced).count(),
             changes: replicas.changes(),

@@ -93,11 +93,6 @@ impl Broker {
         self.router.metadata.config().remote
     }
 
-    /// Returns whether `quipu.cleanup.paused` applies to a log.
-    pub fn is_cleanup_paused(&self, log: LogId) -> bool {
-        self.router.metadata.is_cleanup_paused(log.topic)
-    }
-
     /// Returns the directory of a log, and the one that it is to move to.
     pub fn placement(&self, id: LogId) -> Placement {
         self.router.replicas.placement(id)
@@ -138,12 +133,6 @@ impl Broker {
             .map_or(self.router.replicas.log(id).is_some(), Replica::knows_end)
     }
 
-    /// Returns whether this broker reports damaged logs, or logs with committed records that their
-    /// leaders lack.
-    pub fn has_damaged_logs(&self) -> bool {
-        self.router.replicas.has_damaged_logs()
-    }
-
     /// Returns the state epoch in which this broker serves a share group from a partition. Locks
     /// last as long. For checkers.
     pub fn share_epoch(&self, group: &str, log: LogId) -> Option<i32> {
@@ -154,7 +143,6 @@ impl Broker {
     pub fn groups(&self) -> Vec<GroupView> {
         self.router.coordinators.groups().view()
     }
-
 
     /// Returns whether the broker has loaded its state and answers all requests.
     pub fn is_ready(&self) -> bool {
@@ -189,11 +177,6 @@ impl Broker {
     /// more from its connection.
     pub fn backpressure(&self) -> Option<Backpressure> {
         self.router.replicas.backpressure(&self.router.metadata)
-    }
-
-    /// Returns the bytes from leaders that may wait for the disk at its current speed.
-    pub fn follower_backlog_bytes(&self) -> usize {
-        self.router.replicas.follower_backlog_bytes(&self.router.metadata)
     }
 
     /// Returns the bytes that a lane may take into [one

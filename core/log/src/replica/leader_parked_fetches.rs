@@ -244,9 +244,4 @@ impl Serving {
     pub fn resting(&self) -> usize {
         self.sessions.values().map(FollowerSession::resting).sum()
     }
-
-    /// Removes all state of a follower that is gone for good.
-    pub fn forget(&mut self, follower: BrokerId) {
-        self.sessions.remove(&follower);
-    }
 }

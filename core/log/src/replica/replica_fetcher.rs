@@ -282,11 +282,6 @@ impl ReplicaFetcher {
         self.under_way.map(|(_, until)| until)
     }
 
-    /// Returns the leader that the fetches go to.
-    pub fn leader(&self) -> BrokerId {
-        self.leader
-    }
-
     /// Returns the partitions that are followed there.
     pub fn followed(&self) -> impl Iterator<Item = LogId> + '_ {
         self.followed.keys().copied()

@@ -13,7 +13,7 @@ use quipu_step::peer::message::{PeerMessage, Report, ToController};
 use quipu_step::step_context::StepContext;
 
 use crate::lifecycle::incarnations::{self, Marks};
-use crate::lifecycle::{Lifecycle, cordon, cut_off, handshakes, self_fencing};
+use crate::lifecycle::{cordon, cut_off, handshakes, self_fencing};
 use crate::metadata_log::driver::drive_quorum;
 use crate::metadata_log::{MetadataLog, new_cluster, recovery_survey, vote_checks};
 use crate::{Event, Membership, forwarding};
@@ -52,12 +52,9 @@ pub(crate) fn beat(
     incarnations::mark_directory(metadata, replicas, membership, step);
 
     if replicas.cannot_write(metadata) {
-        let beat = Heartbeat { wants_fence: true, ..heartbeat(metadata, &membership.lifecycle) };
-        return send_to_voters(
-            &membership.metadata_log,
-            step,
-            &with_report(metadata, membership, beat, now.wall),
-        );
+        let wants_fence = true;
+        let message = heartbeat(metadata, membership, wants_fence, now.wall);
+        return send_to_voters(&membership.metadata_log, step, &message);
     }
 
     let is_registered = metadata.is_registered();
@@ -70,11 +67,8 @@ pub(crate) fn beat(
     // The static cordon follows the registration and precedes each heartbeat.
     if is_registered {
         cordon::report_static_cordon(metadata, membership, step);
-        let beat = Heartbeat {
-            wants_fence: self_fencing::is_deaf(metadata, membership, now.mono),
-            ..heartbeat(metadata, &membership.lifecycle)
-        };
-        membership.send_to_controller(step, with_report(metadata, membership, beat, now.wall));
+        let wants_fence = self_fencing::is_deaf(metadata, membership, now.mono);
+        membership.send_to_controller(step, heartbeat(metadata, membership, wants_fence, now.wall));
     } else {
         let request = membership.lifecycle.registration(metadata);
         membership.send_to_controller(step, ToController::Register(request));
@@ -126,24 +120,21 @@ impl Membership {
     }
 }
 
-/// Returns a heartbeat that does not ask for fencing.
-fn heartbeat(metadata: &Metadata, lifecycle: &Lifecycle) -> Heartbeat {
-    Heartbeat {
+/// Returns the message for a heartbeat, with its report.
+fn heartbeat(
+    metadata: &Metadata,
+    membership: &Membership,
+    wants_fence: bool,
+    clock: Timestamp,
+) -> ToController {
+    let beat = Heartbeat {
         broker: metadata.me(),
         incarnation: metadata.run().0,
         applied: metadata.position().0,
-        wants_fence: false,
-        wants_stop: lifecycle.is_leaving(),
-    }
-}
+        wants_fence,
+        wants_stop: membership.lifecycle.is_leaving(),
+    };
 
-/// Returns the message for a heartbeat, with its report.
-fn with_report(
-    metadata: &Metadata,
-    membership: &Membership,
-    beat: Heartbeat,
-    clock: Timestamp,
-) -> ToController {
     let config = metadata.config();
     let voters = config.voters.keys().copied().filter(|_| !config.cluster.has_joined).collect();
     let mark = membership.lifecycle.marks.newest;

@@ -99,7 +99,7 @@ pub(crate) fn advance(
     // Followers are not to blame for the time that this broker waits for its own disk, or
     // receives nothing.
     let own_delay = disk_timing::disk_delay(replicas, step.now.mono) + step.controller_silence;
-    replicas.replication.unwatch(log);
+    replicas.replication.watched.remove(&log);
     if is_role_outdated(metadata, replicas, log) {
         return;
     }
@@ -133,7 +133,7 @@ pub(crate) fn advance(
         None
     };
     if leading.is_shared() && !leading.rests(&partition.log, &context) {
-        replicas.replication.watch(log);
+        replicas.replication.watched.insert(log);
     }
     if let Some(proposal) = proposal {
         step.info(

@@ -14,7 +14,6 @@ pub(crate) mod throttle;
 pub(crate) mod throttled_replicas;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 
 use quipu_base::config::ClusterConfig;
 use quipu_log::replica::isr::Proposal;
@@ -101,24 +100,6 @@ impl Replication {
         for (log, leader) in self.throttle.rested(now) {
             self.followed_changed(leader, log);
         }
-    }
-
-    /// Adds a partition to those that are checked on a timer.
-    pub(crate) fn watch(&mut self, log: LogId) {
-        self.watched.insert(log);
-    }
-
-    /// Removes a partition from those that are checked on a timer.
-    pub(crate) fn unwatch(&mut self, log: LogId) {
-        self.watched.remove(&log);
-    }
-
-    /// Returns the partitions in this range that are checked on a timer.
-    pub(crate) fn watched(
-        &self,
-        range: (Bound<LogId>, Bound<LogId>),
-    ) -> impl Iterator<Item = LogId> {
-        self.watched.range(range).copied()
     }
 
     /// Starts to follow a partition.

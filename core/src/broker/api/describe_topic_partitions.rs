@@ -15,6 +15,7 @@ use quipu_protocol::wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsResponseTopic, TopicRequest,
 };
 use quipu_replicas::Replicas;
+use quipu_step::authorization::refusals::refusal;
 use quipu_step::request_context::RequestContext;
 
 use crate::broker::api::metadata::{self, TOPIC_OPERATIONS};
@@ -26,8 +27,9 @@ pub(crate) fn handle(
     replicas: &Replicas,
     request: DescribeTopicPartitionsRequest,
 ) {
-    if let Some(response) = refused(&request) {
-        return context.reply(metadata, response.into());
+    if !has_valid_cursor(&request) {
+        let response = refusal(&request.into(), ErrorCode::INVALID_REQUEST, "invalid cursor");
+        return context.reply(metadata, response);
     }
 
     let limit = request
@@ -149,20 +151,10 @@ fn ids(brokers: &[BrokerId]) -> Vec<i32> {
     brokers.iter().map(|broker| broker.0).collect()
 }
 
-/// Returns the response to an invalid cursor: an error for every topic in the request.
-fn refused(request: &DescribeTopicPartitionsRequest) -> Option<DescribeTopicPartitionsResponse> {
-    let cursor = request.cursor.as_ref()?;
-    let is_asked =
-        |name: &str| request.topics.is_empty() || request.topics.iter().any(|t| t.name == name);
-    if cursor.partition_index >= 0 && is_asked(&cursor.topic_name) {
-        return None;
-    }
+/// Returns whether the cursor, if there is one, names a partition of a requested topic.
+fn has_valid_cursor(request: &DescribeTopicPartitionsRequest) -> bool {
+    let Some(cursor) = &request.cursor else { return true };
+    let is_asked = request.topics.iter().any(|topic| topic.name == cursor.topic_name);
 
-    let refused = request.topics.iter().map(|topic| DescribeTopicPartitionsResponseTopic {
-        error_code: ErrorCode::INVALID_REQUEST,
-        name: Some(topic.name.clone()),
-        ..Default::default()
-    });
-
-    Some(DescribeTopicPartitionsResponse { topics: refused.collect(), ..Default::default() })
+    cursor.partition_index >= 0 && (is_asked || request.topics.is_empty())
 }

@@ -67,9 +67,6 @@ impl Router {
                 replicas.follower_fetches(metadata, step, from, &fetch)
             }
             PeerMessage::ReplicaFlushed(flushed) => replicas.follower_flushed(step, from, &flushed),
-            // The records would pile up in memory. They are fetched again once the disk responds.
-            PeerMessage::ReplicaAnswer(_) | PeerMessage::AnswerWithProducers { .. }
-                if replicas.disk_hangs(metadata, step.now.mono) => {}
             PeerMessage::ReplicaAnswer(answer) => {
                 replicas.leader_answers(metadata, step, from, answer, Vec::new())
             }

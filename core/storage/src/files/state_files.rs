@@ -31,9 +31,7 @@ pub(crate) fn save<D: Disk>(disk: &D, file: StateFile, contents: Option<&[u8]>) 
         StateFile::ScrubPosition => {
             checksummed_file::replace(disk, name(file), sealed, Durability::Unsynced)
         }
-        StateFile::UsedRecoveryFlag => {
-            checksummed_file::replace_durably(disk, name(file), sealed)
-        }
+        StateFile::UsedRecoveryFlag => checksummed_file::replace_durably(disk, name(file), sealed),
     };
     if saved.as_ref().is_err_and(DiskError::is_shortage) { Ok(()) } else { saved }
 }

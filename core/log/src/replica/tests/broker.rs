@@ -41,10 +41,9 @@ impl World {
             };
             if partition.epoch.0 > epoch {
                 replica.waiting.clear();
-                asking
-                    .values_mut()
-                    .filter(|a| Some(a.leader()) == leader)
-                    .for_each(|a| a.unfollow(*log));
+                if let Some(fetcher) = leader.and_then(|leader| asking.get_mut(&leader)) {
+                    fetcher.unfollow(*log);
+                }
                 match partition.leader {
                     None => replica.role = ReplicaRole::Idle,
                     Some(leader) if leader == me => {

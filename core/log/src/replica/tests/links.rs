@@ -206,7 +206,7 @@ fn unknown_base_fetch_requires_all_positions() {
     let mut link = Link::new(2);
     link.turn();
     let lost = link.ask().expect("it is time");
-    link.serving.forget(FOLLOWER);
+    link.serving = Serving::new(Duration::from_millis(500));
     assert_eq!(link.receive(&lost), Received::Resync);
     let resync = ReplicaAnswer::resync(2, RUN);
     assert!(link.take(resync).is_empty());
