@@ -12,7 +12,6 @@ use quipu_protocol::wire::{ErrorCode, Request, Response};
 use quipu_transport::client::{Events, Kafka};
 use quipu_transport::security::Security;
 
-use crate::answer::Answer;
 use crate::error::{AdminError, BrokerError, Partial};
 use crate::probe::{first_answering, first_waiting};
 
@@ -65,7 +64,7 @@ impl Connection {
         request: impl Into<Request>,
     ) -> Result<R, AdminError>
     where
-        Response: Answer<R>,
+        R: TryFrom<Response>,
     {
         let request = request.into();
         let is_for_controller = target == Target::Controller;
@@ -80,7 +79,7 @@ impl Connection {
         self.was_answered.store(true, Relaxed);
 
         let api = response.key();
-        response.into_answer().ok_or(AdminError::UnexpectedResponse { api })
+        response.try_into().map_err(|_| AdminError::UnexpectedResponse { api })
     }
 
     /// Tells a broker that holds requests back from a wrong address.
@@ -119,7 +118,7 @@ impl Connection {
         error_code: fn(&R) -> ErrorCode,
     ) -> Partial<(i32, R)>
     where
-        Response: Answer<R>,
+        R: TryFrom<Response>,
     {
         let ids = brokers.iter().map(|broker| broker.node_id);
         let send = |id| self.send::<R>(Target::Broker(BrokerId(id)), request.clone());

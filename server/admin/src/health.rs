@@ -14,7 +14,6 @@ use quipu_protocol::wire::messages::metadata::MetadataResponse;
 use quipu_protocol::wire::resource_type::TOPIC;
 
 use super::cluster_view::ClusterView;
-use crate::answer::Answer;
 use crate::cluster_view::why_no_quorum;
 use crate::connection::Connection;
 use crate::direct::{PATIENCE, call_any};
@@ -73,7 +72,7 @@ pub(crate) async fn of_all_topics(
         let response = call_any(cluster, metadata, request).await?;
         let api = response.key();
         let described: DescribeConfigsResponse =
-            response.into_answer().ok_or(AdminError::UnexpectedResponse { api })?;
+            response.try_into().map_err(|_| AdminError::UnexpectedResponse { api })?;
 
         all.extend(described.results);
     }

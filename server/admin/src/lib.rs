@@ -6,7 +6,6 @@
 //! as several users at once. The operations need a tokio runtime.
 
 pub mod acls;
-pub mod answer;
 pub mod balancer;
 pub mod broker_activity;
 pub mod broker_reports;

@@ -10,7 +10,6 @@ use quipu_protocol::wire::messages::remove_raft_voter::{
 use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use super::cluster_view::ClusterView;
-use crate::answer::Answer;
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError};
 
@@ -68,7 +67,7 @@ async fn change<R>(
     answer: impl Fn(R) -> (ErrorCode, Option<String>),
 ) -> Result<(), AdminError>
 where
-    Response: Answer<R>,
+    R: TryFrom<Response>,
 {
     let until = Instant::now() + cluster.timeout;
     loop {

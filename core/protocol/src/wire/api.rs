@@ -143,6 +143,18 @@ macro_rules! apis {
         }
 
         $(
+            impl TryFrom<Response> for $response {
+                type Error = ApiKey;
+
+                /// Fails with the key of a response of another kind.
+                fn try_from(response: Response) -> Result<$response, ApiKey> {
+                    match response {
+                        Response::$name(body) => Ok(body),
+                        other => Err(other.key()),
+                    }
+                }
+            }
+
             impl From<$request> for Request {
                 fn from(body: $request) -> Request {
                     Request::$name(body)

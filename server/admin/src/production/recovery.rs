@@ -56,7 +56,16 @@ pub(super) fn scrub(facts: &Facts) -> Vec<Finding> {
     let age_ms = |broker: &Broker| broker.status.as_ref()?.scrub_age_ms;
     let faster = || Remedy::for_all_brokers("quipu.scrub.bytes.per.second=BYTES");
 
-    let off = facts.brokers_where(|broker| interval_ms(broker) == 0).map(|ids| {
+    // Apache Kafka has no such config.
+    let without =
+        facts.brokers_where(|broker| broker.number(SCRUB_INTERVAL).is_none()).map(|ids| {
+            let place = "on each of them, after its upgrade; see docs/guides/upgrading.md".into();
+            let remedy = Remedy::Start { command: "quipu --version".into(), place };
+
+            Finding::warning(format!("the release of {} has no scrubber", named(&ids)), remedy)
+        });
+
+    let off = facts.brokers_where(|broker| broker.number(SCRUB_INTERVAL) == Some(0)).map(|ids| {
         let text = format!(
             "nothing scrubs {}, so damage stays unnoticed until all replicas have it",
             named(&ids)
@@ -84,7 +93,7 @@ pub(super) fn scrub(facts: &Facts) -> Vec<Finding> {
         Finding::failed(text, faster())
     });
 
-    let all = [off, never, late].into_iter().flatten();
+    let all = [without, off, never, late].into_iter().flatten();
     or_passed(all, &format!("every broker has read all its replicas in the last {oldest}"))
 }
 
