@@ -22,6 +22,13 @@ use crate::cluster::registered_broker::{DirectoryId, Holder, Registration, lacks
 use crate::cluster::remote::catalog::RemoteCatalog;
 use crate::cluster::safeguards::Safeguards;
 
+// A log may begin at any level, and every release must derive the same image from it. So a rule
+// applies only to the records after its level was reached.
+/// The level from which on the image has the runs of brokers and the holders of partitions.
+const RUNS_LEVEL: FeatureLevel = FeatureLevel(2);
+/// The level from which on deleted topics and changed partitions are noted in the [`Safeguards`].
+const SAFEGUARDS_LEVEL: FeatureLevel = FeatureLevel(14);
+
 /// Configs that were set, by name.
 pub type Configs = BTreeMap<String, String>;
 
@@ -171,7 +178,7 @@ impl MetadataImage {
 
     fn topic_deleted(&mut self, id: TopicId) {
         if let Some(topic) = self.topics.remove(&id) {
-            if self.level >= FeatureLevel::SAFEGUARDS {
+            if self.level >= SAFEGUARDS_LEVEL {
                 self.safeguards.topic_deleted(id);
             }
             self.names.remove(&topic.name);
@@ -207,10 +214,10 @@ impl MetadataImage {
             self.compaction_watermarks.entry(log).and_modify(|below| *below = Offset(0));
         }
 
-        if self.level >= FeatureLevel::RUNS {
+        if self.level >= RUNS_LEVEL {
             self.keep_holder(log, &before, &after);
         }
-        if self.level >= FeatureLevel::SAFEGUARDS {
+        if self.level >= SAFEGUARDS_LEVEL {
             self.safeguards.partition_changed(log, &after);
             if unclean {
                 self.may_have_lost_records(log);
@@ -406,7 +413,7 @@ impl MetadataImage {
         runs: &[u64],
     ) -> bool {
         let known = self.brokers.get(&broker).filter(|r| r.directory == Some(directory));
-        self.level >= FeatureLevel::RUNS
+        self.level >= RUNS_LEVEL
             && known.is_some_and(|r| r.incarnation != incarnation)
             && self.newest_mark(broker).is_some_and(|mark| lacks_mark(runs, mark))
     }
@@ -508,7 +515,7 @@ mod tests {
         };
 
         let mut image = MetadataImage::default();
-        image.apply(&MetadataRecord::FeatureLevelRaised { level: FeatureLevel::RUNS });
+        image.apply(&MetadataRecord::FeatureLevelRaised { level: RUNS_LEVEL });
         image.apply(&registered(5));
         assert!(!image.is_older_copy(broker, directory, 6, &[5, 6]));
         image.apply(&MetadataRecord::DirectoryMarked { broker, incarnation: 4, mark: 8 });
