@@ -113,10 +113,10 @@ impl Link {
 /// not set, and would cost a round trip with older brokers.
 pub(crate) const NEGOTIATION_VERSION: i16 = 4;
 
-/// Returns the ApiVersions request, the first on every connection.
-pub(crate) fn negotiation() -> Request {
+/// Returns the ApiVersions request, the first on every connection. `software` names the caller.
+pub fn versions_request(software: &str) -> Request {
     let request = ApiVersionsRequest {
-        client_software_name: "quipu".into(),
+        client_software_name: software.into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
         ..Default::default()
     };

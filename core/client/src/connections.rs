@@ -12,7 +12,7 @@ use quipu_protocol::wire::by_id::newest_version;
 use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use super::address::Address;
-use super::connection::{Heard, Link, Sent, State, negotiation};
+use super::connection::{Heard, Link, Sent, State, versions_request};
 use super::frame;
 use super::interface::{ClientEffect, Event};
 use super::random::{Backoff, draw};
@@ -286,7 +286,7 @@ impl Net {
         let Some(link) = self.links.get_mut(&conn) else { return };
         let correlation = link.take_correlation();
 
-        let request = negotiation();
+        let request = versions_request("quipu");
         match frame::encode(&request, version, correlation, &self.settings.client_id) {
             Ok(chunks) => {
                 link.state = State::Negotiating;

@@ -35,6 +35,7 @@ mod versions;
 
 pub use address::{Address, AddressError};
 pub use cluster::metadata_of;
+pub use connection::versions_request;
 pub use interface::{
     Assigned, CallError, ClientEffect, ClientInput, Command, ConnectionFailure, Event, Failure,
     Fetched, NewRecord, Outcome, Placed, Start, Target, TopicPartition,

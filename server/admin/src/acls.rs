@@ -11,7 +11,7 @@ use quipu_protocol::wire::messages::delete_acls::{
 use quipu_protocol::wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 
 use crate::connection::Connection;
-use crate::error::{AdminError, accepted, is_denial};
+use crate::error::{AdminError, accepted};
 
 /// Returns the ACLs that any of the filters selects, sorted.
 pub async fn list(
@@ -66,7 +66,7 @@ pub async fn are_enforced(cluster: &Connection) -> bool {
     };
 
     let response = cluster.send::<DescribeAclsResponse>(Target::Any, request).await;
-    response.is_ok_and(|response| response.error_code.is_none() || is_denial(response.error_code))
+    response.is_ok_and(|response| response.error_code.is_none() || response.error_code.is_denial())
 }
 
 /// Adds ACLs, and returns them. None is sent if one is invalid.

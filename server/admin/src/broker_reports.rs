@@ -14,7 +14,6 @@ use quipu_protocol::wire::{ErrorCode, Response};
 
 use crate::connection::Connection;
 use crate::direct::{Call, PATIENCE, call_each};
-use crate::error::is_denial;
 use crate::probe::call_at;
 
 /// What a broker reports about itself. Other versions of Kafka report none of it.
@@ -30,7 +29,7 @@ pub struct BrokerReport {
 
 impl BrokerReport {
     fn read(response: DescribeConfigsResponse) -> BrokerReport {
-        let is_denied = response.results.iter().any(|result| is_denial(result.error_code));
+        let is_denied = response.results.iter().any(|result| result.error_code.is_denial());
         let broker = response.results.into_iter().find(|r| r.error_code.is_none());
         let configs = broker.map(|broker| broker.configs).unwrap_or_default();
         let values = |name: &'static str| {

@@ -1,7 +1,7 @@
 //! Describes and unregisters single brokers.
 
 use quipu_base::health::finding::partitions;
-use quipu_client::{Target, TopicPartition};
+use quipu_client::{Target, TopicPartition, versions_request};
 use quipu_protocol::wire::messages::api_versions::ApiVersionsResponse;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
 use quipu_protocol::wire::messages::unregister_broker::{
@@ -10,7 +10,6 @@ use quipu_protocol::wire::messages::unregister_broker::{
 
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError};
-use crate::probe::versions_request;
 
 /// What is left of a broker that was unregistered.
 #[derive(Clone, Debug, PartialEq, Eq)]

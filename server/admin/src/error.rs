@@ -37,24 +37,13 @@ impl BrokerError {
 
     /// Returns whether the user lacks an ACL.
     pub fn is_denial(&self) -> bool {
-        is_denial(self.code)
+        self.code.is_denial()
     }
 
     /// Fails with the error of a response, if it has one.
     pub fn check(code: ErrorCode, message: Option<&str>) -> Result<(), BrokerError> {
         if code.is_err() { Err(BrokerError::new(code, message)) } else { Ok(()) }
     }
-}
-
-/// Returns whether an error code means that the user lacks an ACL.
-pub fn is_denial(code: ErrorCode) -> bool {
-    matches!(
-        code,
-        ErrorCode::CLUSTER_AUTHORIZATION_FAILED
-            | ErrorCode::GROUP_AUTHORIZATION_FAILED
-            | ErrorCode::TOPIC_AUTHORIZATION_FAILED
-            | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    )
 }
 
 /// The result of an operation on several objects or brokers, of which some may fail.
@@ -582,7 +571,7 @@ impl AdminError {
     pub fn is_denial(&self) -> bool {
         match self {
             AdminError::Unanswered(CallError::Failed(failure))
-            | AdminError::BrokerDown(CallError::Failed(failure)) => is_denial(failure.code),
+            | AdminError::BrokerDown(CallError::Failed(failure)) => failure.code.is_denial(),
             AdminError::Refused(cause)
             | AdminError::Metadata(cause)
             | AdminError::Topic { cause, .. }

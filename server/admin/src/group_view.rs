@@ -14,7 +14,7 @@ use quipu_protocol::wire::messages::describe_groups::{
 use super::offsets::{END, START, queries};
 use super::share_groups::{self, SHARE, STREAMS};
 use crate::connection::Connection;
-use crate::error::{AdminError, BrokerError, Missing, is_denial};
+use crate::error::{AdminError, BrokerError, Missing};
 use crate::group_offsets;
 use crate::lag::{LogRanges, Positions, TotalLag};
 use crate::offsets::list_offsets;
@@ -214,6 +214,6 @@ async fn log_ranges(
         let range = starts.get(&of)?.ok()?..end.ok()?;
         Some((of, range))
     });
-    let denied = r.topics.into_iter().filter(|t| is_denial(t.error_code)).filter_map(|t| t.name);
+    let denied = r.topics.into_iter().filter(|t| t.error_code.is_denial()).filter_map(|t| t.name);
     Ok((logs.collect(), denied.collect()))
 }

@@ -17,7 +17,7 @@ use super::cluster_view::ClusterView;
 use crate::cluster_view::why_no_quorum;
 use crate::connection::Connection;
 use crate::direct::{PATIENCE, call_any};
-use crate::error::{AdminError, is_denial};
+use crate::error::AdminError;
 use crate::pace::{Pace, TOPICS_AT_ONCE};
 use crate::reassignments::progress::list_all;
 
@@ -35,7 +35,7 @@ pub(crate) async fn expectations(
     let mut expected = Expectations::default();
 
     for topic in of_all_topics(cluster, metadata, &[MIN_INSYNC]).await? {
-        if is_denial(topic.error_code) {
+        if topic.error_code.is_denial() {
             expected.denied_topics.push(topic.resource_name);
             continue;
         }

@@ -15,7 +15,7 @@ use quipu_protocol::wire::messages::metadata::{
 
 use crate::connection::Connection;
 use crate::direct::{Call, call_each};
-use crate::error::{AdminError, accepted, is_denial};
+use crate::error::{AdminError, accepted};
 
 /// The name of a topic, and the number of a partition.
 type Partition = (String, i32);
@@ -71,7 +71,7 @@ pub(crate) async fn replica_sizes(
     let mut sizes = Sizes { bytes: BTreeMap::new(), is_denied: false };
     for (id, answer) in call_each(cluster, calls).await {
         let Ok(Response::DescribeLogDirs(r)) = answer else { continue };
-        sizes.is_denied |= is_denial(r.error_code);
+        sizes.is_denied |= r.error_code.is_denial();
 
         for topic in r.results.into_iter().flat_map(|dir| dir.topics) {
             for p in topic.partitions.iter().filter(|p| !p.is_future_key) {

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use quipu_client::{Address, CallError, ClientSettings, Failure, Target, metadata_of};
-use quipu_protocol::wire::messages::api_versions::ApiVersionsRequest;
+use quipu_client::{
+    Address, CallError, ClientSettings, Failure, Target, metadata_of, versions_request,
+};
 use quipu_protocol::wire::{Request, Response};
 use quipu_transport::client::{Kafka, dial};
 use quipu_transport::security::Security;
@@ -35,16 +36,6 @@ pub(crate) async fn call_at(
         ClientSettings { client_id: "quipu-cli".into(), auto_create_topics: false, ..usual };
     let (kafka, _events) = Kafka::open_secured(settings, security);
     kafka.call(Target::Any, request, limit).await
-}
-
-/// Returns the request for a broker's versions. `software` is the name of the caller.
-pub(crate) fn versions_request(software: &str) -> Request {
-    let request = ApiVersionsRequest {
-        client_software_name: software.into(),
-        client_software_version: env!("CARGO_PKG_VERSION").into(),
-        ..Default::default()
-    };
-    request.into()
 }
 
 /// Returns the address that is the first to answer, if one does so soon. A broker that can only say

@@ -24,7 +24,7 @@ use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataRespons
 
 use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
 use crate::connection::Connection;
-use crate::error::{AdminError, BrokerError, Missing, Partial, is_denial};
+use crate::error::{AdminError, BrokerError, Missing, Partial};
 use crate::offsets::{END, START, list_offsets, queries};
 use crate::paged_metadata::pages;
 
@@ -87,7 +87,7 @@ impl TopicDescription {
 
         // An ACL applies to all partitions, so one of them is named.
         let denied = self.starts.iter().chain(&self.ends).find_map(|(partition, offset)| {
-            let code = offset.err().filter(|code| is_denial(*code))?;
+            let code = offset.err().filter(|code| code.is_denial())?;
             let partition = TopicPartition::new(topic, *partition);
             Some(AdminError::Offsets { partition, cause: BrokerError::new(code, None) })
         });

@@ -13,7 +13,7 @@ use quipu_protocol::wire::messages::offset_for_leader_epoch::{
 };
 
 use crate::connection::Connection;
-use crate::error::{AdminError, accepted, is_denial};
+use crate::error::{AdminError, accepted};
 use crate::pace::{GROUPS_AT_ONCE, PARTITIONS_AT_ONCE, Pace};
 use crate::{group_offsets, groups};
 
@@ -154,7 +154,7 @@ async fn epoch_ends(
             cluster.send(Target::Broker(leader), request(some)).await?;
 
         for topic in response.topics {
-            for part in topic.partitions.iter().filter(|part| !is_denial(part.error_code)) {
+            for part in topic.partitions.iter().filter(|part| !part.error_code.is_denial()) {
                 accepted(part.error_code, &None)?;
                 let partition = TopicPartition::new(topic.topic.as_str(), part.partition);
                 let asked = some.iter().find(|(asked, _)| *asked == partition);

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use quipu_protocol::ids::TopicId;
+use quipu_protocol::record::varint;
 use quipu_protocol::time::Timestamp;
 
 use super::Unreadable;
@@ -65,12 +66,8 @@ impl Writer {
     }
 
     /// Writes a number of variable length: a compact length is written plus one, with 0 for null.
-    pub(crate) fn varint(&mut self, mut value: u32) {
-        while value >= 0x80 {
-            self.0.push(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.0.push(value as u8);
+    pub(crate) fn varint(&mut self, value: u32) {
+        varint::put_unsigned(&mut self.0, value.into());
     }
 
     /// Writes a string with a compact length.
@@ -226,20 +223,6 @@ impl<'a> Reader<'a> {
     }
 
     fn varint(&mut self) -> Result<u32, Unreadable> {
-        let mut value: u32 = 0;
-        for shift in [0, 7, 14, 21, 28] {
-            let [byte] = self.array()?;
-            let bits = u32::from(byte & 0x7f);
-            if shift == 28 && bits > 0xf {
-                return Err(Unreadable::Malformed);
-            }
-
-            value |= bits << shift;
-            if byte & 0x80 == 0 {
-                return Ok(value);
-            }
-        }
-
-        Err(Unreadable::Malformed)
+        varint::take_u32(&mut self.rest).map_err(|_| Unreadable::Malformed)
     }
 }

@@ -10,7 +10,7 @@ pub mod filter;
 pub mod iter;
 pub mod search;
 mod stream;
-mod varint;
+pub mod varint;
 
 #[cfg(test)]
 mod golden;

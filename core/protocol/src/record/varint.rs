@@ -1,4 +1,5 @@
-//! The zigzag varints in records (Kafka: `ByteUtils.readVarint`, `readVarlong`).
+//! The varints in records (Kafka: `ByteUtils.readVarint`, `readVarlong`). Signed ones are in zigzag
+//! encoding.
 
 /// The error for a varint that does not end.
 pub(super) const CUT: &str = "it is cut short";
@@ -13,11 +14,17 @@ pub(super) fn take_u8(bytes: &mut &[u8]) -> Result<u8, &'static str> {
     Ok(*first)
 }
 
-/// Takes a 32-bit varint off `bytes`. Refuses more than five bytes and bits that do not fit the
-/// type.
+/// Takes an unsigned 32-bit varint off `bytes`. Refuses more than five bytes and bits that do not
+/// fit the type.
+#[inline(always)]
+pub fn take_u32(bytes: &mut &[u8]) -> Result<u32, &'static str> {
+    u32::try_from(take_unsigned(bytes, 5)?).map_err(|_| TOO_LARGE)
+}
+
+/// Takes a signed one.
 #[inline(always)]
 pub(super) fn take_i32(bytes: &mut &[u8]) -> Result<i32, &'static str> {
-    let n = u32::try_from(take_unsigned(bytes, 5)?).map_err(|_| TOO_LARGE)?;
+    let n = take_u32(bytes)?;
     Ok((n >> 1) as i32 ^ -((n & 1) as i32))
 }
 
@@ -73,7 +80,11 @@ fn read_long(bytes: &[u8], most: usize) -> Result<(u64, usize), &'static str> {
 
 /// Appends a varint. An `i32` and an `i64` of the same value have the same bytes.
 pub(super) fn put(out: &mut Vec<u8>, value: i64) {
-    let mut n = zigzag(value);
+    put_unsigned(out, zigzag(value));
+}
+
+/// Appends an unsigned varint.
+pub fn put_unsigned(out: &mut Vec<u8>, mut n: u64) {
     while n >= 0x80 {
         out.push(n as u8 | 0x80);
         n >>= 7;

@@ -194,6 +194,17 @@ impl ErrorCode {
         self != ErrorCode::NONE
     }
 
+    /// Returns true if this means that the user lacks an ACL.
+    pub fn is_denial(self) -> bool {
+        matches!(
+            self,
+            ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+                | ErrorCode::GROUP_AUTHORIZATION_FAILED
+                | ErrorCode::TOPIC_AUTHORIZATION_FAILED
+                | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+        )
+    }
+
     /// Returns the name in Kafka's `Errors`, such as `NOT_LEADER_OR_FOLLOWER`, or `UNKNOWN` if the
     /// code is unknown.
     pub fn name(self) -> &'static str {

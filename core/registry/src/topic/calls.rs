@@ -63,7 +63,7 @@ pub(crate) fn response(called: Called, doing: &str) -> Result<wire::Response, Fa
         CallError::Unsupported(_) => {
             Failure::Final(ApiError::store(format!("cannot {doing}: {error}")))
         }
-        CallError::Failed(failure) if is_denial(failure.code) => denied(doing),
+        CallError::Failed(failure) if failure.code.is_denial() => denied(doing),
         CallError::Failed(failure) if failure.connection.is_some() => Failure::Passing(format!(
             "cannot {doing}: {error}. If the listener needs TLS or SASL, check the registry's \
              --command-config, or quipu.schema.registry.client.config"
@@ -90,7 +90,7 @@ pub(crate) fn check(code: ErrorCode, doing: &str) -> Result<(), Failure> {
         _ if is_fenced => {
             Err(Failure::Passing("other instances keep writing at the same time".into()))
         }
-        _ if is_denial(code) => Err(denied(doing)),
+        _ if code.is_denial() => Err(denied(doing)),
         ErrorCode::COORDINATOR_NOT_AVAILABLE => Err(Failure::Passing(format!(
             "{}. If that lasts, the cluster may have fewer brokers than \
              transaction.state.log.replication.factor or offsets.topic.replication.factor",
@@ -99,16 +99,6 @@ pub(crate) fn check(code: ErrorCode, doing: &str) -> Result<(), Failure> {
         _ if code.retriable() => Err(Failure::Passing(why())),
         _ => Err(Failure::Final(ApiError::store(why()))),
     }
-}
-
-fn is_denial(code: ErrorCode) -> bool {
-    matches!(
-        code,
-        ErrorCode::TOPIC_AUTHORIZATION_FAILED
-            | ErrorCode::GROUP_AUTHORIZATION_FAILED
-            | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
-            | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    )
 }
 
 fn denied(doing: &str) -> Failure {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use quipu_admin::connection::Connection;
-use quipu_admin::error::is_denial;
 use quipu_base::text::counted;
 use quipu_client::{NewRecord, Outcome, Placed, Target, TopicPartition};
 use quipu_protocol::wire::ErrorCode;
@@ -169,7 +168,7 @@ fn remedy(code: ErrorCode, topic: &str) -> Option<CommandError> {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Some(CommandError::TopicNotCreated { topic }),
         ErrorCode::INVALID_TOPIC_EXCEPTION => Some(CommandError::TopicNotWritable { topic }),
         // A user who may write to no topic is refused a producer id, with the cluster's error code.
-        code if is_denial(code) => Some(CommandError::WriteDenied { topic }),
+        code if code.is_denial() => Some(CommandError::WriteDenied { topic }),
         _ => None,
     }
 }

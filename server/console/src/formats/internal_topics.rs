@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use quipu_base::topic_names::{GROUP_OFFSETS, SHARE_STATE, TRANSACTION_STATE};
 use quipu_protocol::ids::TopicId;
+use quipu_protocol::record::varint;
 use serde_json::Value;
 
 use self::Kind::{Bytes, Id, Int, List, Name, Object, Text, Time};
@@ -289,15 +290,7 @@ impl<'a> Reader<'a> {
     }
 
     fn varint(&mut self) -> Option<i64> {
-        let mut number = 0;
-        for shift in (0..35).step_by(7) {
-            let byte = *self.rest.split_off_first()?;
-            number |= i64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Some(number);
-            }
-        }
-        None
+        varint::take_u32(&mut self.rest).ok().map(i64::from)
     }
 
     fn take(&mut self, size: i64) -> Option<&'a [u8]> {
