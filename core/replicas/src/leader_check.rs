@@ -34,12 +34,6 @@ impl LostContact {
     pub(crate) fn doubts(&self, partition: &Replica) -> bool {
         matches!(&partition.role, Role::Leads(leading) if !leading.isr().is_subset(&self.present))
     }
-
-    /// Returns whether other brokers may have better metadata. If all followers still fetch, the
-    /// quorum has fenced nobody, and is down for them too.
-    pub(crate) fn is_cut_off(&self) -> bool {
-        self.has_doubts || self.present.len() == 1
-    }
 }
 
 impl Replicas {
@@ -126,10 +120,11 @@ impl Replicas {
         self.lost_contact.is_some()
     }
 
-    /// Returns whether other brokers may have better metadata than this one.
+    /// Returns whether other brokers may have better metadata than this one. If all followers still
+    /// fetch, the quorum has fenced nobody, and is down for them too.
     #[inline]
     pub fn is_cut_off(&self) -> bool {
-        self.lost_contact.as_ref().is_some_and(LostContact::is_cut_off)
+        self.lost_contact.as_ref().is_some_and(|lost| lost.has_doubts || lost.present.len() == 1)
     }
 
     /// Returns whether this broker may have been replaced as the leader of a partition.

@@ -14,6 +14,7 @@ use quipu_storage::ops::StoreOp;
 
 use crate::Replicas;
 use crate::cleanup::deletions::Deletion;
+use crate::lanes::lane_order::Order;
 use crate::waiting::delayed_answers::{AnswerPart, CommitWait};
 
 impl Replicas {
@@ -95,7 +96,7 @@ impl Replicas {
 
         let is_in_sync =
             metadata.image().partition(log).is_some_and(|state| state.isr.contains(&metadata.me()));
-        self.lanes.add_to_backlog(step, log, batch.size(), is_in_sync);
+        self.lanes.order(step, log, Order::Fetched { bytes: batch.size(), is_in_sync });
 
         Ok(())
     }

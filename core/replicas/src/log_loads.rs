@@ -74,15 +74,6 @@ impl Loads {
         let wanted = self.under_way.iter().filter(|(_, load)| is_wanted(load.log));
         wanted.map(|(id, load)| (*id, load.began)).collect()
     }
-
-    /// Cancels the reads of a log: their results are ignored. Reads for followers continue, since
-    /// the other partitions in the same answer wait for them. So does the read of a move.
-    pub(crate) fn cancel(&mut self, log: LogId) {
-        self.under_way.retain(|_, load| {
-            load.log != log
-                || matches!(load.purpose, LoadPurpose::Follower(..) | LoadPurpose::Move(_))
-        });
-    }
 }
 
 impl Replicas {
@@ -101,8 +92,12 @@ impl Replicas {
         self.loads.read(step, range, LoadPurpose::Replay(upto));
     }
 
-    /// Cancels the replay of a log.
+    /// Cancels the reads of a log: their results are ignored. Reads for followers continue, since
+    /// the other partitions in the same answer wait for them. So does the read of a move.
     pub fn cancel_replay(&mut self, log: LogId) {
-        self.loads.cancel(log);
+        self.loads.under_way.retain(|_, load| {
+            load.log != log
+                || matches!(load.purpose, LoadPurpose::Follower(..) | LoadPurpose::Move(_))
+        });
     }
 }

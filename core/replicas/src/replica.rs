@@ -99,17 +99,11 @@ impl Replica {
         }
     }
 
-    /// Returns the subject of a line in the log that is about this replica.
-    pub fn subject(&self) -> Subject {
-        Subject {
-            epoch: Some(self.epoch),
-            ..Subject::partition(&self.topic, self.log.id().partition)
-        }
-    }
-
     /// Returns a line of the log that is about this replica.
     pub fn line(&self, text: String) -> LogLine {
-        self.subject().line(text)
+        let subject = Subject::partition(&self.topic, self.log.id().partition);
+
+        Subject { epoch: Some(self.epoch), ..subject }.line(text)
     }
 
     /// Returns whether the replica serves nothing.

@@ -85,7 +85,7 @@ impl Replicas {
         while let Some(part) =
             self.partitions.get_mut(&log).and_then(|it| it.waiters.pop(high_watermark))
         {
-            completion::part_is_done(metadata, self, step, part);
+            completion::part_is_done(metadata, self, step, part.answer);
         }
 
         self.changed_for_followers.push(log);

@@ -21,7 +21,6 @@ use crate::lanes::lane::{Append, Completion};
 use crate::metadata_replica::MetadataEvent;
 use crate::replication::follower_log;
 use crate::waiting::completion;
-use crate::waiting::delayed_answers::AnswerPart;
 use crate::{Event, Replicas};
 
 impl Replicas {
@@ -122,7 +121,7 @@ fn log_failed(
     if is_its_own && failure.full {
         disk_errors::undo_failed_appends(metadata, replicas, step, failure)
     } else if is_its_own {
-        disk_errors::take_offline(metadata, replicas, step, failure)
+        disk_errors::take_offline(metadata, replicas, step, failure.log, &failure.message)
     }
 }
 
@@ -146,12 +145,7 @@ fn placements_failed(metadata: &Metadata, replicas: &mut Replicas, step: &mut St
     if let Some(log) = moves::placements_failed(replicas, step)
         && let Some(message) = replicas.dir_of(log).outage()
     {
-        disk_errors::take_offline(
-            metadata,
-            replicas,
-            step,
-            &LogFailure { log, full: false, message },
-        );
+        disk_errors::take_offline(metadata, replicas, step, log, &message);
     }
 }
 
@@ -196,7 +190,7 @@ fn locally_durable(
     while let Some(partition) = replicas.partitions.get_mut(&log)
         && let Some(part) = partition.local.pop(partition.log.flushed())
     {
-        completion::part_is_done(metadata, replicas, step, part);
+        completion::part_is_done(metadata, replicas, step, part.answer);
     }
     if let Some(shard) =
         replicas.partitions.get(&log).filter(|it| StateTopic::named(&it.topic).is_some())
@@ -222,12 +216,7 @@ fn wait_ended(
         Completion::Answer(answer) if !kept => {
             completion::deletion_failed(metadata, replicas, step, answer)
         }
-        Completion::Answer(answer) => completion::part_is_done(
-            metadata,
-            replicas,
-            step,
-            AnswerPart { answer, topic: 0, partition: 0 },
-        ),
+        Completion::Answer(answer) => completion::part_is_done(metadata, replicas, step, answer),
         Completion::Nothing | Completion::Barrier(_) => {}
         Completion::StallTest => disk_timing::test_ended(metadata, replicas, step),
         Completion::Placements if stored.lacks_placements => {

@@ -1,7 +1,7 @@
 //! Responses whose records are still on disk.
 
 use quipu_protocol::ids::LogRange;
-use quipu_protocol::wire::messages::fetch::{AbortedTransaction, FetchResponse, PartitionData};
+use quipu_protocol::wire::messages::fetch::{AbortedTransaction, PartitionData};
 use quipu_protocol::wire::{ErrorCode, Records, Response};
 use quipu_storage::error::ReadError;
 use quipu_storage::reader::Chunks;
@@ -25,12 +25,7 @@ pub fn on_disk_bytes(answer: &Response) -> usize {
 /// Reads the records and adds them to the response. A partition that cannot be read gets an error;
 /// the others are sent.
 pub fn fill(answer: &mut Response, mut read: impl FnMut(LogRange) -> Result<Chunks, ReadError>) {
-    let Response::Fetch(fetch) = answer else { return };
-    for partition in partitions_mut(fetch) {
-        if let Some(Records::OnDisk(range)) = partition.records {
-            put(partition, read(range));
-        }
-    }
+    fill_some(answer, |range| Some(read(range)));
 }
 
 /// Adds the records that were read earlier to the response. `held` returns `None` for a range that
@@ -45,7 +40,7 @@ pub fn fill_some(
     mut read: impl FnMut(LogRange) -> Option<Result<Chunks, ReadError>>,
 ) {
     let Response::Fetch(fetch) = answer else { return };
-    for partition in partitions_mut(fetch) {
+    for partition in fetch.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
         if let Some(Records::OnDisk(range)) = partition.records
             && let Some(result) = read(range)
         {
@@ -103,15 +98,11 @@ pub fn ranges(answer: &Response) -> impl Iterator<Item = &LogRange> {
         })
 }
 
-fn partitions_mut(fetch: &mut FetchResponse) -> impl Iterator<Item = &mut PartitionData> {
-    fetch.responses.iter_mut().flat_map(|topic| &mut topic.partitions)
-}
-
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
     use quipu_protocol::ids::{LogId, Offset};
-    use quipu_protocol::wire::messages::fetch::FetchableTopicResponse;
+    use quipu_protocol::wire::messages::fetch::{FetchResponse, FetchableTopicResponse};
 
     use super::*;
 

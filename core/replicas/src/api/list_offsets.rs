@@ -142,7 +142,7 @@ pub(crate) fn offset_found(
         }
     }
 
-    completion::part_is_done(metadata, replicas, step, part);
+    completion::part_is_done(metadata, replicas, step, part.answer);
 }
 
 /// Returns the start of a partition in either tier, or the end of this broker's log with the records

@@ -7,6 +7,7 @@ use quipu_protocol::ids::{LogId, Offset};
 use quipu_step::step_context::StepContext;
 
 use crate::Replicas;
+use crate::lanes::lane_order::Order;
 use crate::tiered::purpose;
 
 impl Replicas {
@@ -29,7 +30,7 @@ impl Replicas {
             }
 
             self.snapshot_producers_of(step, log);
-            self.lanes.trim(step, log, to);
+            self.lanes.order(step, log, Order::Trim(to));
         }
     }
 
@@ -45,7 +46,7 @@ impl Replicas {
         // If the log has yet to restart, the restart stores its start offset.
         if unkept && partition.log.flushed() >= start {
             self.tasks.checkpoints.ask_for_one();
-            self.lanes.trim(step, log, start);
+            self.lanes.order(step, log, Order::Trim(start));
         }
     }
 

@@ -76,16 +76,16 @@ pub(crate) fn take_offline(
     metadata: &Metadata,
     replicas: &mut Replicas,
     step: &mut StepContext,
-    failure: &LogFailure,
+    log: LogId,
+    why: &str,
 ) {
-    if failure.log == LogId::METADATA {
-        let why = format!("the metadata log: {}", failure.message);
-        return replicas.emit(MetadataEvent::DiskFailed(why));
+    if log == LogId::METADATA {
+        return replicas.emit(MetadataEvent::DiskFailed(format!("the metadata log: {why}")));
     }
-    if let Some(partition) = replicas.partitions.get(&failure.log).filter(|p| !p.is_offline()) {
-        step.warn(partition.line(format!("{partition} is offline: {}", failure.message)));
+    if let Some(partition) = replicas.partitions.get(&log).filter(|p| !p.is_offline()) {
+        step.warn(partition.line(format!("{partition} is offline: {why}")));
     }
-    stop_serving(metadata, replicas, step, failure.log, &failure.message);
+    stop_serving(metadata, replicas, step, log, why);
 }
 
 /// Does the same without a line in the log.
@@ -154,5 +154,5 @@ pub(crate) fn follower_blocked(
 
     let message =
         format!("its damage keeps broker {follower} from catching up, which becomes the leader");
-    take_offline(metadata, replicas, step, &LogFailure { log, full: false, message });
+    take_offline(metadata, replicas, step, log, &message);
 }

@@ -14,7 +14,6 @@ use quipu_protocol::time::Instant;
 use quipu_step::step_context::StepContext;
 use quipu_storage::error::ReadError;
 use quipu_storage::lanes::METADATA_DIR;
-use quipu_storage::ops::StoreOp;
 use quipu_storage::placement::LogDirState;
 
 use crate::Replicas;
@@ -126,8 +125,7 @@ pub(crate) fn find_hung_dirs(
     for id in replicas.dirs.online().map(|(id, _)| id).collect::<Vec<_>>() {
         let since = busy_since(replicas, id);
         if since.is_none() {
-            let lane = replicas.lanes.layout.first_of(id);
-            replicas.lanes.store_in(step, lane, StoreOp::Tidy { logs: Vec::new() });
+            replicas.lanes.probe(step, id);
         }
 
         let dir = replicas.dirs.get_mut(id);

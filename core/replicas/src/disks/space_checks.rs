@@ -6,7 +6,6 @@ use quipu_metadata::Metadata;
 use quipu_protocol::ids::{LogDirId, LogId};
 use quipu_protocol::time::Instant;
 use quipu_step::step_context::StepContext;
-use quipu_storage::ops::StoreOp;
 
 use crate::Replicas;
 
@@ -65,8 +64,7 @@ impl Replicas {
         }
 
         for (dir, _) in self.dirs.online().filter(|(_, dir)| dir.was_low || dir.has_refused) {
-            let lane = self.lanes.layout.first_of(dir);
-            self.lanes.store_in(step, lane, StoreOp::Tidy { logs: Vec::new() });
+            self.lanes.probe(step, dir);
         }
     }
 

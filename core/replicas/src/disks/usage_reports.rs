@@ -10,7 +10,6 @@ use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_protocol::time::Instant;
 use quipu_step::peer::message::{ToController, TroubleReport, UsageReport};
 use quipu_step::step_context::StepContext;
-use quipu_storage::ops::StoreOp;
 use quipu_storage::placement::LogDirState;
 
 use crate::Replicas;
@@ -30,8 +29,7 @@ impl Replicas {
         // Only a round measures the free space, and other programs may fill an idle disk.
         if !self.stall.is_stalled() {
             for (dir, _) in self.dirs.online() {
-                let lane = self.lanes.layout.first_of(dir);
-                self.lanes.store_in(step, lane, StoreOp::Tidy { logs: Vec::new() });
+                self.lanes.probe(step, dir);
             }
         }
     }

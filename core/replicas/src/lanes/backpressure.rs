@@ -38,12 +38,12 @@ impl Replicas {
     pub fn follower_backlog_bytes(&self, metadata: &Metadata) -> usize {
         let bounds = metadata.bounds();
 
-        self.lanes.speed().scale(bounds.follower_backlog_bytes, bounds.round_bytes)
+        self.lanes.speeds.slowest().scale(bounds.follower_backlog_bytes, bounds.round_bytes)
     }
 
     /// Returns the bytes that a lane may take into [one
     /// round](quipu_storage::lanes::round_length).
     pub fn round_bytes(&self, metadata: &Metadata) -> usize {
-        self.lanes.speed().round_bytes(metadata.bounds().round_bytes)
+        self.lanes.speeds.slowest().round_bytes(metadata.bounds().round_bytes)
     }
 }

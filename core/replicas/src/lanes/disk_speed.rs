@@ -125,6 +125,7 @@ impl LaneSpeeds {
         self.slowest = slowest.unwrap_or(measured);
     }
 
+    /// Returns the speed of the slowest disk that is being written.
     pub(crate) fn slowest(&self) -> &DiskSpeed {
         &self.dirs[self.slowest.0 as usize]
     }

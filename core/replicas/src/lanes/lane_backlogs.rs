@@ -4,7 +4,6 @@ use quipu_protocol::ids::{LaneId, LogDirId, WriteSequence};
 use quipu_protocol::time::Instant;
 
 use crate::lanes::Lanes;
-use crate::lanes::disk_speed::DiskSpeed;
 use crate::lanes::lane::Lane;
 use crate::lanes::lane_order::Pause;
 
@@ -37,11 +36,6 @@ impl Lanes {
             speeds.choose(layout.dir_of(lane), largest_round, is_busy);
         }
         began
-    }
-
-    /// Returns the speed of the slowest disk that is being written.
-    pub(crate) fn speed(&self) -> &DiskSpeed {
-        self.speeds.slowest()
     }
 
     pub(crate) fn queued_bytes(&self) -> QueuedBytes {

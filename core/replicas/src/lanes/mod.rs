@@ -183,22 +183,12 @@ impl Lanes {
         self.order(step, log, Order::Append { op, end, truncations });
     }
 
-    /// Advances the start offset of a log.
-    pub(crate) fn trim(&mut self, step: &mut StepContext, log: LogId, start: Offset) {
-        self.order(step, log, Order::Trim(start));
+    /// Starts an empty round in a directory. It measures the free space, and fails if the disk is gone.
+    pub(crate) fn probe(&mut self, step: &mut StepContext, dir: LogDirId) {
+        self.store_in(step, self.layout.first_of(dir), StoreOp::Tidy { logs: Vec::new() });
     }
 
-    /// Notes that the last append to a log carries so many bytes from a leader.
-    pub(crate) fn add_to_backlog(
-        &mut self,
-        step: &mut StepContext,
-        log: LogId,
-        bytes: usize,
-        is_in_sync: bool,
-    ) {
-        self.order(step, log, Order::Fetched { bytes, is_in_sync });
-    }
-
+    /// Sends an order to the lane of its log, unless the log is paused.
     #[inline]
     pub(crate) fn order(&mut self, step: &mut StepContext, log: LogId, order: Order) {
         let order = match &mut self.moving {

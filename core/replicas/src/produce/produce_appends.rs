@@ -223,13 +223,12 @@ fn append_checked(
 ) -> Result<Verdict, Refused> {
     let validated = match (batch, target.refusal) {
         (Ok(batch), _) => Ok(append_in_sequence(metadata, replicas, step, target, batch)),
-        (Err(refused), _)
-            if matches!(refused.kind, RefusedKind::Denied | RefusedKind::Transactional) =>
+        (Err(refused), Some(refusal))
+            if !matches!(refused.kind, RefusedKind::Denied | RefusedKind::Transactional) =>
         {
-            Err(refused)
+            Ok(Err(refusal.clone()))
         }
-        (Err(_), Some(refusal)) => Ok(Err(refusal.clone())),
-        (Err(refused), None) => Err(refused),
+        (Err(refused), _) => Err(refused),
     };
 
     if !matches!(validated, Ok(Ok(_)))

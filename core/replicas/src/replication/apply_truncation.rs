@@ -15,16 +15,14 @@ pub(crate) fn truncate_follower(
     log: LogId,
     to: Offset,
 ) {
-    let Replicas { partitions, tails, .. } = replicas;
-    let Some(partition) = partitions.get_mut(&log) else { return };
+    let Some(partition) = replicas.partitions.get_mut(&log) else { return };
     let end = partition.log.end();
 
     partition.forgotten.truncates(partition.log.producers(), to);
-    partition.log.truncate(to, tails);
-    step.info(partition.subject().line(format!(
-        "{}-{}: the log is truncated from offset {end} to {to}, where it diverges from the \
-         leader's",
-        partition.topic, log.partition
+    partition.log.truncate(to, &mut replicas.tails);
+    step.info(partition.line(format!(
+        "{partition}: the log is truncated from offset {end} to {to}, where it diverges from the \
+         leader's"
     )));
 
     let flushed = partition.log.flushed();
@@ -49,15 +47,15 @@ pub(crate) fn restart_follower(
     at: Offset,
     why: &str,
 ) {
-    let Replicas { partitions, tails, .. } = replicas;
-    let Some(partition) = partitions.get_mut(&log) else { return };
+    let Some(partition) = replicas.partitions.get_mut(&log) else { return };
     let end = partition.log.end();
-    partition.log.restart(at, None, tails);
+    partition.log.restart(at, None, &mut replicas.tails);
     partition.heard = (at, at);
-    step.info(partition.subject().line(format!(
-        "{}-{}: the log ended at offset {end} and restarts at {at}: {why}",
-        partition.topic, log.partition
-    )));
+    step.info(
+        partition.line(format!(
+            "{partition}: the log ended at offset {end} and restarts at {at}: {why}"
+        )),
+    );
 
     let truncations = partition.log.truncations();
     replicas.forget_compaction(log);

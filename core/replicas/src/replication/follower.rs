@@ -232,8 +232,7 @@ fn leader_lacks_committed(
          records from the moved .log files"
     );
 
-    let line = format!("{}-{} is offline: {why}", partition.topic, log.partition);
-    step.note(Note::LeaderLacksCommitted(partition.subject().line(line)));
+    step.note(Note::LeaderLacksCommitted(partition.line(format!("{partition} is offline: {why}"))));
     partition.condition.outran_leader(why);
 
     if let Role::Follows(following) = std::mem::take(&mut partition.role) {

@@ -5,19 +5,14 @@ use std::collections::BTreeSet;
 use quipu_log::replica::Role;
 use quipu_log::replica::isr::Proposal;
 use quipu_log::replica::progress::Progress;
-use quipu_protocol::ids::{BrokerId, LogId};
+use quipu_protocol::ids::BrokerId;
 use quipu_protocol::time::Instant;
 
 use crate::replica::Replica;
 
 /// Describes the proposed ISR. For each replica that joins or leaves it, names the end of its log
 /// and of what is on its disk, when it last had everything, and when it last fetched.
-pub(crate) fn describe(
-    now: Instant,
-    log: LogId,
-    partition: &Replica,
-    proposal: &Proposal,
-) -> String {
+pub(crate) fn describe(now: Instant, partition: &Replica, proposal: &Proposal) -> String {
     let Role::Leads(leading) = &partition.role else { return String::new() };
     let next: BTreeSet<BrokerId> = proposal.isr.iter().map(|(id, _)| *id).collect();
     let isr: Vec<String> = next.iter().map(ToString::to_string).collect();
@@ -31,9 +26,7 @@ pub(crate) fn describe(
         .collect();
 
     format!(
-        "{}-{}: proposing in-sync replicas {} (log end {}, flushed {}, high watermark {}){}",
-        partition.topic,
-        log.partition,
+        "{partition}: proposing in-sync replicas {} (log end {}, flushed {}, high watermark {}){}",
         isr.join(", "),
         partition.log.end(),
         partition.log.flushed(),

@@ -136,9 +136,7 @@ pub(crate) fn advance(
         replicas.replication.watched.insert(log);
     }
     if let Some(proposal) = proposal {
-        step.info(
-            partition.subject().line(isr_log_lines::describe(now, log, partition, &proposal)),
-        );
+        step.info(partition.line(isr_log_lines::describe(now, partition, &proposal)));
         replicas.replication.proposals.push((log, proposal));
     }
 

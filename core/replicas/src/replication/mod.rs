@@ -111,15 +111,6 @@ impl Replication {
             .follow(log);
     }
 
-    /// Continues as another run, and fetches all followed partitions anew.
-    pub(crate) fn new_run(&mut self, run: Incarnation) {
-        for (leader, asking) in &mut self.asking {
-            let mut anew = ReplicaFetcher::new(*leader, run, self.limits);
-            asking.followed().for_each(|log| anew.follow(log));
-            *asking = anew;
-        }
-    }
-
     /// Stops following a partition.
     pub(crate) fn unfollow(&mut self, leader: BrokerId, log: LogId) {
         self.throttle.release(log);
@@ -168,7 +159,11 @@ impl Replication {
 impl Replicas {
     /// Continues as another run, and fetches all followed partitions anew.
     pub fn follow_as(&mut self, run: Incarnation) {
-        self.replication.new_run(run);
+        for (leader, asking) in &mut self.replication.asking {
+            let mut anew = ReplicaFetcher::new(*leader, run, self.replication.limits);
+            asking.followed().for_each(|log| anew.follow(log));
+            *asking = anew;
+        }
     }
 
     /// Handles the progress of a long answer of a leader. Asking again would only put another copy on the link.

@@ -60,10 +60,9 @@ pub(crate) fn old_records_read(
     let mut batches = match result {
         Ok(batches) => batches,
         Err(error @ (ReadError::Damaged(_) | ReadError::Io(_))) => {
-            return step.warn(partition.subject().line(format!(
-                "{}-{}: broker {leader} cannot read offset {from}, nor can this broker from its \
-                 old log: {error}. The copy goes on once a replica that can read it leads",
-                partition.topic, log.partition
+            return step.warn(partition.line(format!(
+                "{partition}: broker {leader} cannot read offset {from}, nor can this broker from \
+                 its old log: {error}. The copy goes on once a replica that can read it leads"
             )));
         }
         // The disk has not set the old log aside yet. The next refused fetch reads it again.
@@ -81,11 +80,9 @@ pub(crate) fn old_records_read(
     batches.truncate(continuing.count());
 
     let Some(last) = batches.last() else { return };
-    step.info(partition.subject().line(format!(
-        "{}-{}: broker {leader} cannot read offset {from}, so the offsets up to {} are copied \
+    step.info(partition.line(format!(
+        "{partition}: broker {leader} cannot read offset {from}, so the offsets up to {} are copied \
          from this broker's old log",
-        partition.topic,
-        log.partition,
         last.header().last_offset()
     )));
     follower_log::take_batches(metadata, replicas, step, log, &batches);

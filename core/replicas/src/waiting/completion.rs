@@ -50,7 +50,7 @@ pub(crate) fn deleted(
         {
             response.topics[part.topic].partitions[part.partition].low_watermark = low.0;
         }
-        part_is_done(metadata, replicas, step, part);
+        part_is_done(metadata, replicas, step, part.answer);
     }
 }
 
@@ -58,9 +58,9 @@ pub(crate) fn part_is_done(
     metadata: &Metadata,
     replicas: &mut Replicas,
     step: &mut StepContext,
-    part: AnswerPart,
+    answer: AnswerId,
 ) {
-    if let Some(Pending { to, response, .. }) = replicas.answers.part_is_done(part.answer) {
+    if let Some(Pending { to, response, .. }) = replicas.answers.part_is_done(answer) {
         reply(metadata, step, to, response);
     }
 }
@@ -89,14 +89,14 @@ fn part_failed(
             slot.base_offset = -1;
         }
 
-        part_is_done(metadata, replicas, step, part);
+        part_is_done(metadata, replicas, step, part.answer);
     } else if let Response::DeleteRecords(response) = &mut pending.response {
         if metadata.is_dead() {
             return deletion_failed(metadata, replicas, step, part.answer);
         }
         let slot = &mut response.topics[part.topic].partitions[part.partition];
         (slot.error_code, slot.low_watermark) = (code, -1);
-        part_is_done(metadata, replicas, step, part);
+        part_is_done(metadata, replicas, step, part.answer);
     } else if let Some(Pending { to, response, take_back, .. }) = replicas.answers.take(part.answer)
     {
         let key = response.key();
