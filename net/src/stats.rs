@@ -22,7 +22,6 @@ pub struct Stats {
     pub(crate) requests: AtomicU64,
     pub(crate) bytes_in: AtomicU64,
     pub(crate) bytes_out: AtomicU64,
-    pub(crate) rounds: AtomicU64,
     pub(crate) stored_ops: AtomicU64,
     pub(crate) disk_reads: AtomicU64,
     pub(crate) reads_ahead: AtomicU64,
@@ -48,9 +47,7 @@ pub struct Counts {
     pub bytes_in: u64,
     /// Bytes written to clients.
     pub bytes_out: u64,
-    /// Rounds of writes, in all lanes.
-    pub rounds: u64,
-    /// Disk operations in those rounds.
+    /// Disk operations in the rounds of all lanes.
     pub stored_ops: u64,
     /// Reads of records from disk.
     pub disk_reads: u64,
@@ -70,7 +67,6 @@ impl Stats {
             requests: self.requests.load(Relaxed),
             bytes_in: self.bytes_in.load(Relaxed),
             bytes_out: self.bytes_out.load(Relaxed),
-            rounds: self.rounds.load(Relaxed),
             stored_ops: self.stored_ops.load(Relaxed),
             disk_reads: self.disk_reads.load(Relaxed),
             reads_ahead: self.reads_ahead.load(Relaxed),

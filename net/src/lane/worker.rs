@@ -132,7 +132,6 @@ impl<D: Disk> Workers<D> {
     }
 
     fn sync(&self, sync: RoundSync<D>, now: Instant) -> Locked<'_, D> {
-        add(&self.owner.shell().stats.rounds, 1);
         let synced = sync.written.and_then(WrittenRound::sync_files);
         let took = self.owner.shell().clock.mono().since(now);
         self.owner.shell().stats.syncs.add(took);
@@ -162,7 +161,6 @@ impl<D: Disk> Workers<D> {
     ) -> ControlFlow<(), Locked<'_, D>> {
         let rest = writer.ops.split_off(length);
         let bytes = writer.ops.iter().map(|(_, op)| op.weight()).sum();
-        add(&self.owner.shell().stats.rounds, 1);
         add(&self.owner.shell().stats.stored_ops, length);
 
         let result = writer.store.run(&mut writer.ops);

@@ -16,6 +16,7 @@ use quipu_transport::rt::{self, Either, WriteSide};
 
 use crate::peer::connect;
 use crate::peer::error::{HandshakeReadError, LinkError, StreamError};
+use crate::peer::event::PeerEvent;
 use crate::peer::link::{Link, Outgoing};
 use crate::peer::outage::{Down, Outage};
 use crate::peer::shared::Shared;
@@ -76,7 +77,7 @@ impl Dialer<'_> {
                     let since = self.shared.clock.mono();
                     self.report_up(incarnation);
                     let why = self.exchange(stream, write).await;
-                    self.shared.report_unlinked(self.link.to);
+                    self.shared.report(self.link.to, PeerEvent::Unlinked);
 
                     if self.shared.clock.mono().since(since) >= STEADY {
                         failed = 0;
@@ -163,7 +164,7 @@ impl Dialer<'_> {
         let (read, write) = opened.map_err(|error| match error.kind() {
             ErrorKind::TimedOut => LinkError::ConnectTimedOut(limits.connect),
             ErrorKind::ConnectionRefused => {
-                self.shared.report_absent(self.link.to);
+                self.shared.report(self.link.to, PeerEvent::Absent);
                 LinkError::Connect(error.into())
             }
             _ => LinkError::Connect(error.into()),
@@ -205,7 +206,7 @@ impl Dialer<'_> {
             }
             Reception::Refused(why) => {
                 if why == Refusal::SkippedRelease {
-                    self.shared.report_too_old(to);
+                    self.shared.report(to, PeerEvent::TooOld);
                 }
                 Err(why.into())
             }

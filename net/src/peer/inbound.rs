@@ -98,16 +98,11 @@ async fn run(accepted: AcceptedPeer) {
             )
         }
         Either::Second(why @ (End::Invalid(_) | End::Silent(_))) => {
-            report_closed(&shared, &inbound, address, &why)
+            add(&shared.stats.cut, 1);
+            let what = format_args!("closed the connection of broker {from} from {address}: {why}");
+            shared.warnings.warn(address.ip(), shared.clock.mono(), what);
         }
     }
-}
-
-fn report_closed(shared: &Shared, inbound: &InboundConnection, address: SocketAddr, why: &End) {
-    add(&shared.stats.cut, 1);
-    let what =
-        format_args!("closed the connection of broker {} from {address}: {why}", inbound.from);
-    shared.warnings.warn(address.ip(), shared.clock.mono(), what);
 }
 
 /// Reads the handshake and answers it. If the other side is neither a broker of Quipu nor a Kafka

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quipu_protocol::ids::BrokerId;
-use quipu_step::peer::handshake::{self, Hello, Me};
+use quipu_step::peer::handshake::{self, Hello};
 use quipu_step::peer::message::Channel;
 use quipu_step::peer::refusal::Refusal;
 use quipu_transport::rt::Notify;
@@ -41,47 +41,18 @@ pub(super) fn set_addresses(shared: &Arc<Shared>, mut addresses: BTreeMap<Broker
     need_standing_links(&table);
 }
 
-/// See [`crate::peer::Peers::set_voters`].
-pub(super) fn set_voters(shared: &Shared, voters: BTreeMap<BrokerId, String>) {
-    let mut table = shared.table();
-    table.voters = voters;
-    need_standing_links(&table);
-}
-
 /// Connects the links that must be up without messages. Voters are linked with all brokers: one that
 /// was away may know no address of a new voter, and a voter with an empty disk must learn that its
 /// cluster exists.
-fn need_standing_links(table: &PeerTable) {
+pub(super) fn need_standing_links(table: &PeerTable) {
     let links_all = table.links.len() <= ALWAYS_LINKED || table.voters.contains_key(&table.me.id);
     let standing = table.links.iter().filter(|(to, _)| links_all || table.voters.contains_key(to));
     standing.for_each(|(_, link)| link.need());
 }
 
-/// See [`crate::peer::Peers::set_cluster`].
-pub(super) fn set_cluster(shared: &Arc<Shared>, cluster: &str) {
-    let mut table = shared.table();
-    if table.me.cluster.as_deref() == Some(cluster) {
-        return;
-    }
-    table.me.cluster = Some(cluster.to_owned());
-    restart_links(shared, &mut table);
-}
-
-/// See [`crate::peer::Peers::set_identity`].
-pub(super) fn set_identity(
-    shared: &Arc<Shared>,
-    directory: [u8; 16],
-    incarnation: u64,
-    runs: Vec<u64>,
-) {
-    let mut table = shared.table();
-    table.me = Me { directory, incarnation, runs, ..table.me.clone() };
-    restart_links(shared, &mut table);
-}
-
 /// Reconnects all links, because this broker's handshake has changed and other brokers may
 /// answer it differently.
-fn restart_links(shared: &Arc<Shared>, table: &mut PeerTable) {
+pub(super) fn restart_links(shared: &Arc<Shared>, table: &mut PeerTable) {
     for entry in std::mem::take(&mut table.inbound).into_values() {
         entry.end.notify_one();
     }

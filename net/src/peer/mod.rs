@@ -31,6 +31,7 @@ use std::time::Duration;
 
 use quipu_protocol::ids::BrokerId;
 use quipu_step::peer::frame;
+use quipu_step::peer::handshake::Me;
 use quipu_step::peer::message::PeerMessage;
 use quipu_transport::rt::{self, Listener};
 
@@ -66,7 +67,7 @@ impl Links {
     /// Starts to listen, and connects to all other brokers.
     pub(crate) fn begin(self) {
         self.shared.spawner.spawn(self.listener.serve());
-        link_changes::set_voters(&self.shared, self.addresses.clone());
+        self.shared.table().voters = self.addresses.clone();
         link_changes::set_addresses(&self.shared, self.addresses);
     }
 }
@@ -99,17 +100,11 @@ impl Peers {
     ) -> io::Result<(Peers, Links)> {
         let local = listener.local_addr()?;
         let deliver: Arc<Deliver> = Arc::new(deliver);
-        let shared = Shared::new(
-            options.me,
-            options.limits,
-            options.seed,
-            options.security,
-            Arc::downgrade(&deliver),
-        );
+        let addresses = options.addresses.clone();
+        let shared = Arc::new(Shared::new(options, Arc::downgrade(&deliver)));
 
-        let shared = Arc::new(shared);
         let listener = PeerListener::new(Arc::clone(&shared), listener, deliver);
-        let links = Links { shared: Arc::clone(&shared), listener, addresses: options.addresses };
+        let links = Links { shared: Arc::clone(&shared), listener, addresses };
         Ok((Peers { shared, local }, links))
     }
 
@@ -122,12 +117,19 @@ impl Peers {
     /// are dropped. A message to a broker without a known address is dropped, and so is one that is
     /// too large for a frame.
     pub fn send(&self, to: BrokerId, message: PeerMessage) {
-        match frame::encode(&message) {
-            Ok(pieces) => self.shared.send(to, message.channel(), pieces),
+        let dropped = match frame::encode(&message) {
+            Ok(pieces) => self.shared.table().links.get(&to).map_or(1, |link| {
+                link.need();
+                link.channel(message.channel()).push(pieces, self.shared.clock.mono())
+            }),
             Err(why) => {
-                add(&self.shared.stats.dropped, 1);
                 tracing::warn!(broker = to.0, "a message to broker {to} was dropped: {why}");
+                1
             }
+        };
+
+        if dropped > 0 {
+            add(&self.shared.stats.dropped, dropped);
         }
     }
 
@@ -142,29 +144,39 @@ impl Peers {
 
     /// Sets the voters with their addresses. Brokers that join are told them.
     pub fn set_voters(&self, voters: BTreeMap<BrokerId, String>) {
-        link_changes::set_voters(&self.shared, voters);
+        let mut table = self.shared.table();
+        table.voters = voters;
+        link_changes::need_standing_links(&table);
     }
 
     /// Sets the cluster id, which a new node learns only after its start. All links reconnect,
     /// since some may lead to another cluster. Does nothing if the cluster id is already set to
     /// this one.
     pub fn set_cluster(&self, cluster: &str) {
-        link_changes::set_cluster(&self.shared, cluster);
+        let mut table = self.shared.table();
+        if table.me.cluster.as_deref() != Some(cluster) {
+            table.me.cluster = Some(cluster.to_owned());
+            link_changes::restart_links(&self.shared, &mut table);
+        }
     }
 
     /// Sets the log directory's id and the runs that handshakes name. All links reconnect.
     pub fn set_identity(&self, directory: [u8; 16], incarnation: u64, runs: Vec<u64>) {
-        link_changes::set_identity(&self.shared, directory, incarnation, runs);
+        let mut table = self.shared.table();
+        table.me = Me { directory, incarnation, runs, ..table.me.clone() };
+        link_changes::restart_links(&self.shared, &mut table);
     }
 
     /// Refuses brokers that speak only versions of the protocol older than `oldest` from now on.
     pub fn set_oldest_protocol(&self, oldest: u16) {
-        self.shared.set_oldest_protocol(oldest);
+        self.shared.table().oldest_protocol = oldest;
     }
 
     /// Returns the status of each link that was needed so far.
     pub fn links(&self) -> BTreeMap<BrokerId, LinkStatus> {
-        self.shared.links()
+        let table = self.shared.table();
+        let needed = table.links.iter().filter(|(_, link)| link.is_needed());
+        needed.map(|(to, link)| (*to, link.status())).collect()
     }
 
     /// Returns the counters since the start.
@@ -176,8 +188,9 @@ impl Peers {
     /// system, or until `limit` has passed. A stopping broker calls this so that its last messages
     /// are sent.
     pub async fn drained(&self, limit: Duration) {
+        let is_busy = || self.shared.table().links.values().any(|link| link.is_busy());
         let written = async {
-            while self.shared.is_busy() {
+            while is_busy() {
                 rt::sleep(DRAIN_PAUSE).await;
             }
         };

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
-use bytes::Bytes;
 use quipu_protocol::ids::BrokerId;
 use quipu_step::peer::handshake::{self, Me, PeerIdentity};
 use quipu_step::peer::message::Channel;
@@ -14,10 +13,9 @@ use quipu_transport::security::Security;
 use crate::client_warnings::ClientWarnings;
 use crate::peer::counts::PeerStats;
 use crate::peer::event::{Deliver, PeerEvent};
-use crate::peer::link::{Link, LinkStatus};
-use crate::peer::options::PeerLimits;
+use crate::peer::link::Link;
+use crate::peer::options::{PeerLimits, PeerOptions};
 use crate::phase::Phases;
-use crate::stats::add;
 
 /// The resources and connections that all links of one broker share.
 pub(super) struct Shared {
@@ -114,13 +112,8 @@ impl PeerTable {
 
 impl Shared {
     /// Must be called within the runtime that the links are to run in.
-    pub(super) fn new(
-        me: Me,
-        limits: PeerLimits,
-        seed: u64,
-        security: Security,
-        deliver: Weak<Deliver>,
-    ) -> Shared {
+    pub(super) fn new(options: PeerOptions, deliver: Weak<Deliver>) -> Shared {
+        let PeerOptions { me, limits, seed, security, .. } = options;
         let table = PeerTable {
             me,
             oldest_protocol: *handshake::READS.start(),
@@ -153,16 +146,6 @@ impl Shared {
         self.table().me.clone()
     }
 
-    /// Reports that the host of a broker refuses connections at its address.
-    pub(super) fn report_absent(&self, broker: BrokerId) {
-        self.report(broker, PeerEvent::Absent);
-    }
-
-    /// Reports that a broker runs a release before 1.0.0.
-    pub(super) fn report_too_old(&self, broker: BrokerId) {
-        self.report(broker, PeerEvent::TooOld);
-    }
-
     /// Reports that a broker has answered a handshake. The answer may come late, from a run that has
     /// ended. So the connections of another run are closed, which then sends its handshake again.
     pub(super) fn report_handshake(&self, by: PeerIdentity) {
@@ -176,47 +159,10 @@ impl Shared {
         }
     }
 
-    /// Reports that the link to a broker broke.
-    pub(super) fn report_unlinked(&self, broker: BrokerId) {
-        self.report(broker, PeerEvent::Unlinked);
-    }
-
-    fn report(&self, broker: BrokerId, what: PeerEvent) {
+    /// Reports an event about a broker.
+    pub(super) fn report(&self, broker: BrokerId, what: PeerEvent) {
         if let Some(deliver) = self.deliver.upgrade() {
             deliver(broker, what);
         }
-    }
-
-    /// Queues an encoded message.
-    pub(super) fn send(&self, to: BrokerId, channel: Channel, pieces: Vec<Bytes>) {
-        let now = self.clock.mono();
-        let dropped = match self.table().links.get(&to) {
-            Some(link) => {
-                link.need();
-                link.channel(channel).push(pieces, now)
-            }
-            None => 1,
-        };
-
-        if dropped > 0 {
-            add(&self.stats.dropped, dropped);
-        }
-    }
-
-    /// See [`crate::peer::Peers::set_oldest_protocol`].
-    pub(super) fn set_oldest_protocol(&self, oldest: u16) {
-        self.table().oldest_protocol = oldest;
-    }
-
-    /// Returns whether any messages are on their way out.
-    pub(super) fn is_busy(&self) -> bool {
-        self.table().links.values().any(|link| link.is_busy())
-    }
-
-    /// Returns the status of each link.
-    pub(super) fn links(&self) -> BTreeMap<BrokerId, LinkStatus> {
-        let table = self.table();
-        let needed = table.links.iter().filter(|(_, link)| link.is_needed());
-        needed.map(|(to, link)| (*to, link.status())).collect()
     }
 }

@@ -29,7 +29,7 @@ impl Quorum {
             QuorumRole::Unattached { until, .. } if *until <= now => self.stand(now, log, out),
             QuorumRole::Canvassing(canvass) if canvass.until <= now => self.stand(now, log, out),
             QuorumRole::Following(following) if following.until <= now => {
-                self.given_up(now, following.leader(), log, out)
+                self.given_up(now, following.leader, log, out)
             }
             QuorumRole::Leading(_) => self.check_majority(now, out),
             _ => {}
@@ -42,7 +42,7 @@ impl Quorum {
     /// fetch timeout: the voters stand for election one after the other. If the leader still has a
     /// majority, no other node is elected (KIP-996).
     pub fn lost(&mut self, now: Instant, node: BrokerId) {
-        if !matches!(&self.role, QuorumRole::Following(following) if following.leader() == node) {
+        if !matches!(&self.role, QuorumRole::Following(following) if following.leader == node) {
             return;
         }
 

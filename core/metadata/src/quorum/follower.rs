@@ -12,7 +12,6 @@ use crate::quorum::election_state::ElectionState;
 use crate::quorum::messages::{Body, Fetch, QuorumAnswer, QuorumRefusal, QuorumRequest};
 use crate::quorum::outputs::Output;
 use crate::quorum::role::{FollowerState, QuorumRole};
-use crate::quorum::snapshot_pieces::Gathering;
 
 /// A correlation number that no request has, because they start at one.
 const NO_REQUEST: u64 = 0;
@@ -36,7 +35,7 @@ impl Quorum {
         let flushed = self.counted_offset(log);
         let waits = following.under_way.is_some_and(|(_, again)| now < again);
         let has_flushed_more = following.agrees && flushed > following.reported_flushed;
-        let stores = following.gathering.as_ref().is_some_and(Gathering::is_whole);
+        let stores = following.gathering.as_ref().is_some_and(|snapshot| snapshot.whole);
 
         if !waits && !stores {
             let wanted =
@@ -60,7 +59,7 @@ impl Quorum {
     /// Notes that the link to a node broke. If that node is the leader, the request in flight may
     /// be lost, so it is retried at once.
     pub fn unlinked(&mut self, now: Instant, node: BrokerId, log: &Log, out: &mut Vec<Output>) {
-        if matches!(&self.role, QuorumRole::Following(following) if following.leader() == node) {
+        if matches!(&self.role, QuorumRole::Following(following) if following.leader == node) {
             self.following(|f| f.under_way = None);
             self.go_on(now, log, out);
         }
@@ -130,11 +129,13 @@ impl Quorum {
                 self.heard(now);
                 self.diverges(agreed, log, out);
             }
-            QuorumAnswer::Snapshot(_) | QuorumAnswer::Piece(_)
-                if self.is_awaited(from, correlation) =>
-            {
+            QuorumAnswer::Snapshot(of) if self.is_awaited(from, correlation) => {
                 self.heard(now);
-                self.snapshot_answered(now, answer, log, out);
+                self.falls_behind(of, log, out);
+            }
+            QuorumAnswer::Piece(piece) if self.is_awaited(from, correlation) => {
+                self.heard(now);
+                self.got_piece(now, piece, out);
             }
             // Only the leader sends these answers.
             QuorumAnswer::Records { .. }

@@ -61,31 +61,6 @@ pub struct NodeProgress {
 }
 
 impl NodeProgress {
-    /// Creates the progress of a node whose log is not known to agree with the leader's. None of
-    /// its records count.
-    pub(super) fn apart(
-        directory: [u8; 16],
-        now: Instant,
-        caught_up: Option<Instant>,
-    ) -> NodeProgress {
-        let end = Offset(0);
-        let flushed = Offset(0);
-        let fetched = now;
-
-        // Its next fetch does not prove that it had all records that exist now.
-        let leader_end = Offset(i64::MAX);
-        NodeProgress {
-            directory,
-            end,
-            flushed,
-            fetched,
-            caught_up,
-            leader_end,
-            sent_high_watermark: None,
-            parked: None,
-        }
-    }
-
     /// Returns the high watermark that a node was last sent, for its request with this number. If
     /// another request is still parked, the node has given it up and may not know that the leader
     /// is alive. Then this returns `None`, so the new request is answered at once.
@@ -138,11 +113,24 @@ impl LeaderState {
         voters.nodes().filter(move |id| *id != me.id && !self.progress.contains_key(id))
     }
 
-    /// Notes that a node fetches a snapshot: it is alive and follows this leader.
+    /// Notes that a node fetches a snapshot: it is alive and follows this leader. Its log is not
+    /// known to agree with the leader's, so none of its records count.
     pub(super) fn listens(&mut self, id: BrokerId, directory: [u8; 16], now: Instant) {
         let caught_up =
             self.progress.get(&id).filter(|p| p.directory == directory).and_then(|p| p.caught_up);
-        self.set_progress(id, NodeProgress::apart(directory, now, caught_up));
+        let progress = NodeProgress {
+            directory,
+            end: Offset(0),
+            flushed: Offset(0),
+            fetched: now,
+            caught_up,
+            // Its next fetch does not prove that it had all records that exist now.
+            leader_end: Offset(i64::MAX),
+            sent_high_watermark: None,
+            parked: None,
+        };
+
+        self.set_progress(id, progress);
     }
 
     /// Replaces the progress of a node, with its parked fetch.

@@ -72,10 +72,6 @@ impl FollowerState {
         }
     }
 
-    pub(super) fn leader(&self) -> BrokerId {
-        self.leader
-    }
-
     pub(super) fn next_deadline(&self) -> Instant {
         self.under_way.map_or(self.until, |(_, again)| again.min(self.until))
     }

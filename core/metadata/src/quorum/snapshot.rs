@@ -8,7 +8,7 @@ use quipu_protocol::time::Instant;
 
 use crate::quorum::Quorum;
 use crate::quorum::conflict::Conflict;
-use crate::quorum::messages::{Piece, QuorumAnswer, QuorumRefusal, SnapshotFetch};
+use crate::quorum::messages::{Piece, QuorumRefusal, SnapshotFetch};
 use crate::quorum::outputs::{Output, ServingPiece};
 use crate::quorum::role::QuorumRole;
 use crate::quorum::snapshot_pieces::Gathering;
@@ -49,24 +49,9 @@ impl Quorum {
         self.go_on(now, log, out);
     }
 
-    /// Handles the leader's answers about snapshots.
-    pub(super) fn snapshot_answered(
-        &mut self,
-        now: Instant,
-        answer: QuorumAnswer,
-        log: &Log,
-        out: &mut Vec<Output>,
-    ) {
-        if let QuorumAnswer::Snapshot(of) = answer {
-            self.falls_behind(of, log, out);
-        } else if let QuorumAnswer::Piece(piece) = answer {
-            self.got_piece(now, piece, out);
-        }
-    }
-
     /// Starts to fetch the leader's snapshot, because its log no longer has the records after this
     /// one.
-    fn falls_behind(&mut self, of: OffsetAndEpoch, log: &Log, out: &mut Vec<Output>) {
+    pub(super) fn falls_behind(&mut self, of: OffsetAndEpoch, log: &Log, out: &mut Vec<Output>) {
         self.following(|f| f.gathering = None);
         if of.end < log.high_watermark() {
             let epoch = self.election.epoch;
@@ -87,7 +72,7 @@ impl Quorum {
     }
 
     /// Handles a piece of the leader's snapshot.
-    fn got_piece(&mut self, now: Instant, piece: Piece, out: &mut Vec<Output>) {
+    pub(super) fn got_piece(&mut self, now: Instant, piece: Piece, out: &mut Vec<Output>) {
         let QuorumRole::Following(following) = &mut self.role else { return };
         let Some(gathering) = &mut following.gathering else { return };
         match gathering.take(&piece) {

@@ -41,11 +41,6 @@ pub struct Gathering {
 }
 
 impl Gathering {
-    /// Returns whether it is complete and was handed over.
-    pub(crate) fn is_whole(&self) -> bool {
-        self.whole
-    }
-
     /// Returns the request for the next piece.
     pub(crate) fn wants(&self, by: Voter) -> SnapshotFetch {
         SnapshotFetch { by, of: self.of, from: self.bytes.len() as u64 }

@@ -1,6 +1,6 @@
 //! Elections: requesting votes and granting them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use quipu_log::log::Log;
 use quipu_log::replica::divergence::OffsetAndEpoch;
@@ -168,21 +168,12 @@ impl Quorum {
         } else if self.is_kept() {
             let forming = matches!(self.voters, Voters::Forming(_));
             let forms = forming.then(|| canvass.granted.clone());
-            self.win(now, log.end(), forms, out);
-        }
-    }
 
-    fn win(
-        &mut self,
-        now: Instant,
-        start: Offset,
-        forms: Option<BTreeMap<BrokerId, [u8; 16]>>,
-        out: &mut Vec<Output>,
-    ) {
-        self.attempts = 0;
-        self.role = QuorumRole::Leading(LeaderState::new(start, now));
-        self.elect(ElectionState { leader: Some(self.config.me.id), ..self.election }, out);
-        out.push(Output::Lead { epoch: self.election.epoch, forms });
-        self.log_changes = true;
+            self.attempts = 0;
+            self.role = QuorumRole::Leading(LeaderState::new(log.end(), now));
+            self.elect(ElectionState { leader: Some(self.config.me.id), ..self.election }, out);
+            out.push(Output::Lead { epoch: self.election.epoch, forms });
+            self.log_changes = true;
+        }
     }
 }

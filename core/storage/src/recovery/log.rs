@@ -2,7 +2,6 @@
 //! after it are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::producer_state::ProducerTable;
@@ -172,8 +171,11 @@ fn recover_files<D: Disk>(
         point.map_or(Offset(0), |p| p.start.min(scanned.end)).max(scanned.segments[0].span.base);
     LogState::trim_epochs(&mut scanned.epochs, start);
 
+    let state = log_state(store, found, dir, start, &scanned);
+    let log = recovered_log(found.log, &state);
+
     // The producers are replayed by a reader, which needs the shared state.
-    let state = store.shared.put(found.log, log_state(store, found, dir, start, &scanned));
+    let state = store.shared.put(found.log, state);
     let producers = recover_producers(&store.shared, found, files, now, leftovers)?;
     let writer = LogWriter {
         last: scanned.last,
@@ -198,14 +200,12 @@ fn recover_files<D: Disk>(
 
     let tails = files.tails.iter().cloned().chain(scanned.truncated.take()).collect();
     let truncated = truncated_tails::at_end(&store.shared.disk, scanned.end, tails, leftovers);
-    let log = recovered_log(found.log, start, scanned);
 
     Ok(RecoveredLog {
         written: written(&store.shared.disk, dir, &log.segments)?,
         producers: producers.table,
         unreadable: producers.unreadable,
         snapshot,
-        compacted_to: compacted_to(point, log.end),
         is_salvaged,
         is_unrecorded,
         truncated,
@@ -267,7 +267,7 @@ fn finish_restart<D: Disk>(
 
     let empty = LogState::empty(dir, new.at, point.interval, store.next_generation());
     let state = LogState { epochs: new.epochs(), compacted: files.compacted, ..empty };
-    let recovered = unscanned_log(point.log, &state);
+    let recovered = recovered_log(point.log, &state);
 
     let writer = LogWriter {
         epochs_changed: true,
@@ -302,15 +302,6 @@ fn recover_gap_bound<D: Disk>(
     Ok(Some(end))
 }
 
-/// Returns the recovery result for a log whose segments were not read.
-fn unscanned_log(log: LogId, state: &LogState) -> RecoveredLog {
-    RecoveredLog {
-        segments: state.segments.iter().map(|s| s.span).collect(),
-        epochs: state.epochs.clone(),
-        ..recovered_log(log, state.start, ScannedLog::empty(state.end))
-    }
-}
-
 /// Returns the index files with aborted transactions that do not belong to the log as it is now.
 /// Such a file would not match the checksum of the index files that are written next.
 fn unused_aborted(dir: &str, files: &LogFiles, scanned: &ScannedLog) -> Vec<String> {
@@ -321,21 +312,16 @@ fn unused_aborted(dir: &str, files: &LogFiles, scanned: &ScannedLog) -> Vec<Stri
     unused.map(|base| names::file(dir, *base, FileKind::Aborted)).collect()
 }
 
-/// Returns the first offset that was not compacted yet, in a log that ends at `end`.
-fn compacted_to(point: Option<&LogPoint>, end: Offset) -> Offset {
-    point.map_or(Offset(0), |point| point.compaction.to.min(end))
-}
-
-/// Returns the recovery result for a scanned log.
-fn recovered_log(log: LogId, start: Offset, scanned: ScannedLog) -> RecoveredLog {
+/// Returns the part of the recovery result that the state of a log shows.
+fn recovered_log(log: LogId, state: &LogState) -> RecoveredLog {
     RecoveredLog {
         log,
-        start,
-        end: scanned.end,
-        segments: scanned.segments.iter().map(|s| s.span).collect(),
+        start: state.start,
+        end: state.end,
+        segments: state.segments.iter().map(|s| s.span).collect(),
         written: BTreeMap::new(),
-        compacted_to: Offset(0),
-        epochs: scanned.epochs,
+        compacted_to: state.compacted_to,
+        epochs: state.epochs.clone(),
         producers: ProducerTable::default(),
         snapshot: None,
         damage: None,
@@ -354,19 +340,17 @@ fn log_state<D: Disk>(
     start: Offset,
     scanned: &ScannedLog,
 ) -> LogState {
+    let point = found.point.as_ref();
+    let interval = point.map_or(store.options.index_interval_bytes, |p| p.interval);
+
     LogState {
-        dir: Arc::from(dir),
-        start,
         end: scanned.end,
-        interval: found.point.as_ref().map_or(store.options.index_interval_bytes, |p| p.interval),
         segments: scanned.segments.clone(),
         epochs: scanned.epochs.clone(),
         compacted: scanned.compacted,
         aborted: scanned.aborted.clone(),
-        moving: BTreeMap::new(),
-        compacted_to: compacted_to(found.point.as_ref(), scanned.end),
-        replacements: 0,
-        offline: None,
+        compacted_to: point.map_or(Offset(0), |p| p.compaction.to.min(scanned.end)),
+        ..LogState::empty(dir, start, interval, 0)
     }
 }
 
@@ -375,36 +359,28 @@ fn log_state<D: Disk>(
 fn offline<D: Disk>(store: &mut Store<D>, found: FoundLog, damage: &LogDamage) -> RecoveredLog {
     let dir = found.dir.or_else(|| found.point.as_ref().map(|p| p.dir.clone())).unwrap_or_default();
     let why = format!("{damage}. The log {dir} is offline; its files are left as they are");
-    let points = found.point.as_ref().map(|p| p.segments.clone()).unwrap_or_default();
-    let mut segments: Vec<Segment> = points
-        .iter()
-        .map(|s| Segment { span: s.span, loaded: None, ..Segment::empty(s.span.base, 0) })
-        .collect();
-
-    if segments.is_empty() {
-        segments.push(Segment::empty(found.point.as_ref().map_or(Offset(0), |p| p.start), 0));
-    }
 
     let point = found.point.as_ref();
-    let state = LogState {
-        dir: Arc::from(dir),
-        start: point.map_or(Offset(0), |p| p.start),
+    let start = point.map_or(Offset(0), |p| p.start);
+    let interval = point.map_or(store.options.index_interval_bytes, |p| p.interval);
+    let mut state = LogState {
         end: point.map_or(Offset(0), |p| p.end),
-        interval: point.map_or(store.options.index_interval_bytes, |p| p.interval),
-        segments,
         epochs: point.map(|p| p.epochs.clone()).unwrap_or_default(),
-        compacted: false,
-        aborted: BTreeSet::new(),
-        moving: BTreeMap::new(),
-        compacted_to: Offset(0),
-        replacements: 0,
         offline: Some(why.clone()),
+        ..LogState::empty(&dir, start, interval, 0)
     };
+
+    if let Some(point) = point.filter(|p| !p.segments.is_empty()) {
+        let spans = point.segments.iter().map(|s| s.span);
+        state.segments = spans
+            .map(|span| Segment { span, loaded: None, ..Segment::empty(span.base, 0) })
+            .collect();
+    }
 
     let recovered = RecoveredLog {
         damage: Some(why),
         is_unrecorded: point.is_none(),
-        ..unscanned_log(found.log, &state)
+        ..recovered_log(found.log, &state)
     };
 
     let writer = LogWriter {

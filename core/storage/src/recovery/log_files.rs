@@ -157,10 +157,7 @@ pub(crate) fn drop_trimmed(
     let first = trimmed.map_or(Offset(0), |last| Offset(last.0.saturating_add(1))).max(recorded);
     let vouched = found.point.is_some() || found.rescan || trimmed.is_some();
     let keep_all = vouched || files.segments.contains_key(&Offset(0));
-    let (gone, kept) =
-        std::mem::take(&mut files.segments).into_iter().partition(|(b, _)| *b < first || !keep_all);
-    let gone: BTreeMap<Offset, u64> = gone;
-    files.segments = kept;
+    let gone = files.segments.extract_if(.., |base, _| *base < first || !keep_all);
 
     for (base, bytes) in gone {
         let was_being_trimmed =

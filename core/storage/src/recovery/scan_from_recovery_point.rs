@@ -1,8 +1,7 @@
 //! Reading a log after its recovery point: valid batches are kept and synced, and the first invalid
 //! batch ends the log.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 use quipu_protocol::ids::{LeaderEpoch, Offset};
 
@@ -25,6 +24,7 @@ use crate::writer::store::Store;
 const CHUNK: usize = 256 << 10;
 
 /// The recovered part of a log.
+#[derive(Default)]
 pub(crate) struct ScannedLog {
     pub(crate) segments: Vec<Segment>,
     pub(crate) end: Offset,
@@ -173,7 +173,7 @@ struct ReadOn<F> {
 fn begin<D: Disk>(store: &mut Store<D>, found: &FoundLog, files: &LogFiles) -> ScannedLog {
     let Some(point) = found.trusted_point() else {
         let end = files.segments.keys().next().copied().unwrap_or_default();
-        return ScannedLog { compacted: files.compacted, ..ScannedLog::empty(end) };
+        return ScannedLog { end, compacted: files.compacted, ..ScannedLog::default() };
     };
 
     let standing = standing(point, files);
@@ -214,20 +214,6 @@ fn begin<D: Disk>(store: &mut Store<D>, found: &FoundLog, files: &LogFiles) -> S
 }
 
 impl ScannedLog {
-    /// Returns the state of a log that has no batches and ends at this offset.
-    pub(crate) fn empty(end: Offset) -> ScannedLog {
-        ScannedLog {
-            segments: Vec::new(),
-            end,
-            epochs: Vec::new(),
-            lacks_epochs: false,
-            last: None,
-            compacted: false,
-            aborted: BTreeSet::new(),
-            truncated: None,
-        }
-    }
-
     /// Keeps the bytes after the last valid batch, and the segments from `later` on, before they
     /// are truncated.
     fn keep_tail<D: Disk>(
@@ -421,18 +407,11 @@ fn index_left<D: Disk>(
     };
 
     let state = LogState {
-        dir: Arc::from(dir),
-        start: point.start,
         end: scanned.end,
-        interval: point.interval,
         segments: vec![scanned.segments[i].clone()],
-        epochs: Vec::new(),
         compacted: scanned.compacted,
         aborted: scanned.aborted.clone(),
-        moving: BTreeMap::new(),
-        compacted_to: Offset(0),
-        replacements: 0,
-        offline: None,
+        ..LogState::empty(dir, point.start, point.interval, 0)
     };
 
     let indexes = store.shared.whole_indexes(&state.view(found.log, 0))?;

@@ -24,14 +24,9 @@ use crate::writer::store::Store;
 const MAX_BYTES: usize = 8 << 20;
 
 impl<D: Disk> Store<D> {
-    /// Creates a log in memory. Its files are created with the first batch, because ten thousand
-    /// partitions may be created at once and few of them used.
-    pub(crate) fn create(&mut self, log: LogId, name: &str, interval: u32) {
-        self.create_in(log, &names::log_dir(log, name), interval);
-    }
-
-    /// Creates a log in memory whose directory will have this name.
-    pub(crate) fn create_in(&mut self, log: LogId, dir: &str, interval: u32) {
+    /// Creates a log in memory whose directory will have this name. Its files are created with the
+    /// first batch, because ten thousand partitions may be created at once and few of them used.
+    pub(crate) fn create(&mut self, log: LogId, dir: &str, interval: u32) {
         assert!(!self.logs.contains_key(&log), "the log {log:?} is created twice");
         let generation = self.next_generation();
         let state = LogState::empty(dir, Offset(0), interval, generation);

@@ -77,8 +77,9 @@ pub(crate) struct AppendJournal<F> {
     /// The half that is empty, or waits for its segments to be synced.
     previous: Half<F>,
     /// The bytes that the disk stores in a full round.
-    round_bytes: usize,
-    free_bytes: u64,
+    pub(crate) round_bytes: usize,
+    /// The free space of the disk.
+    pub(crate) free_bytes: u64,
 }
 
 struct Half<F> {
@@ -121,16 +122,6 @@ impl<F: Clone> AppendJournal<F> {
 
     fn halves(&self) -> impl Iterator<Item = &Half<F>> {
         [&self.current, &self.previous].into_iter()
-    }
-
-    /// Adapts the journal to the bytes that the disk stores in a full round.
-    pub(crate) fn set_round_bytes(&mut self, round_bytes: usize) {
-        self.round_bytes = round_bytes;
-    }
-
-    /// Adapts it to the free space of the disk.
-    pub(crate) fn set_free_bytes(&mut self, free_bytes: u64) {
-        self.free_bytes = free_bytes;
     }
 
     /// Returns whether these operations are appends that an overlapping round would sync through
@@ -291,7 +282,7 @@ impl<F: Clone> AppendJournal<F> {
         assert!(self.halves().all(|half| half.segments.is_empty()), "its appends are synced");
         let removed = mem::replace(self, AppendJournal::new(self.lane));
 
-        let mut files = removed.halves().flat_map(|half| &half.files).filter(|it| it.may_exist());
+        let mut files = removed.halves().flat_map(|half| &half.files).filter(|it| it.may_exist);
         files.try_for_each(|file| remove_if_there(disk, &file.name()))
     }
 }

@@ -67,7 +67,7 @@ impl<D: Disk> Store<D> {
         self.shared.put(log.outdated(), state);
         self.outdated.insert(log, old);
 
-        self.create_in(log, &dir, interval);
+        self.create(log, &dir, interval);
         self.writer(log).known_at = known_at;
         Ok(())
     }

@@ -12,7 +12,8 @@ use crate::compaction::replace;
 use crate::disk::{Disk, DiskResult};
 use crate::error::{LogDirFailure, StoreError};
 use crate::files::{
-    crash_file, election, high_watermark_file, meta_properties, origin, state_files, synced_ends,
+    crash_file, election, high_watermark_file, meta_properties, names, origin, state_files,
+    synced_ends,
 };
 use crate::locks::{read, write};
 use crate::ops::{StoreOp, Stored};
@@ -220,7 +221,7 @@ impl<D: Disk> Store<D> {
     ) -> Result<(), StoreError> {
         match op {
             StoreOp::Create { log, name, index_interval_bytes, known_at } => {
-                self.create(log, &name, index_interval_bytes);
+                self.create(log, &names::log_dir(log, &name), index_interval_bytes);
                 self.writer(log).known_at = Some(known_at);
                 Ok(())
             }

@@ -19,7 +19,7 @@ pub(crate) struct JournalFile<F> {
     number: u64,
     /// `None` until it has had a frame. Its name is durable with that frame.
     file: Option<F>,
-    may_exist: bool,
+    pub(crate) may_exist: bool,
     /// The bytes that the file has. Frames overwrite them, so that a sync need not store a new length.
     length: u64,
     /// Where the next frame goes.
@@ -62,10 +62,6 @@ impl<F: Clone> JournalFile<F> {
 
     pub(crate) fn name(&self) -> String {
         names::journal_file(self.number)
-    }
-
-    pub(crate) fn may_exist(&self) -> bool {
-        self.may_exist
     }
 
     /// Returns whether the file may take a frame.

@@ -14,7 +14,7 @@ use crate::disk::Disk;
 use crate::lanes::round_length;
 use crate::ops::StoreOp;
 use crate::writer::store::Store;
-use crate::writer::written_round::{Synced, Written, joined};
+use crate::writer::written_round::{Synced, Written};
 
 /// Appends with so many bytes are synced by another thread, while the next ones are written. For
 /// smaller ones, waking it would cost more than it saves, unless syncs are slow.
@@ -135,7 +135,11 @@ impl<D: Disk> RoundPipeline<D> {
         if let Some(last) = self.rounds.pop_back_if(waits_too)
             && let Stage::Written(earlier) = last.stage
         {
-            written = joined(Some(earlier), written);
+            // After an error, no later round counts.
+            written = earlier.and_then(|mut both| {
+                both.join(written?);
+                Ok(both)
+            });
             bytes += last.bytes;
         }
 

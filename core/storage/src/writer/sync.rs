@@ -32,7 +32,7 @@ impl<D: Disk> Store<D> {
 
     /// Writes the appends of this round to the journal, if they suit it.
     pub(crate) fn write_journal(&mut self) -> DiskResult<()> {
-        self.journal.set_free_bytes(self.space.0);
+        self.journal.free_bytes = self.space.0;
         self.last_round = self.journal.write_round(
             &self.shared.disk,
             &self.options,
@@ -98,9 +98,7 @@ impl<D: Disk> Store<D> {
 
         let dirs: Vec<&str> = self.round.dirs.iter().map(String::as_str).collect();
         self.shared.disk.sync(&files, &dirs)?;
-        if !dirs.is_empty() {
-            self.round.dirs.clear();
-        }
+        self.round.dirs.clear();
 
         // If rounds overlap, earlier ones may not be synced yet.
         if !self.round.overlaps {
@@ -175,7 +173,7 @@ impl<D: Disk> Store<D> {
     /// Sets the bytes that the disk stores in a full round. The less bandwidth it has, the less is
     /// written twice.
     pub fn set_round_bytes(&mut self, round_bytes: usize) {
-        self.journal.set_round_bytes(round_bytes);
+        self.journal.round_bytes = round_bytes;
     }
 
     /// Returns whether these operations are small appends, which are synced through the journal if

@@ -172,7 +172,10 @@ impl<D: Disk> Store<D> {
         if below_point.is_empty() || self.save_point(RunState::Running)? {
             truncations.extend(below_point);
         } else {
-            below_point.into_iter().for_each(|truncation| self.roll_back(truncation));
+            for truncation in below_point {
+                let failure = self.roll_back(truncation);
+                self.round.record(Err(failure))?;
+            }
         }
 
         for truncation in truncations {
@@ -185,7 +188,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// Restores the state of a log whose truncation has found no room for a recovery point.
-    fn roll_back(&mut self, truncation: Truncation) {
+    fn roll_back(&mut self, truncation: Truncation) -> StoreError {
         let log = truncation.log;
         let writer = self.writer(log);
         writer.last = truncation.last;
@@ -195,12 +198,7 @@ impl<D: Disk> Store<D> {
 
         let message =
             "the disk is too full to cut the log: there is no room for a new recovery point";
-        self.full.insert(log);
-        self.round.failed.entry(log).or_insert(LogFailure {
-            log,
-            full: true,
-            message: message.into(),
-        });
+        self.out_of_space(log, message)
     }
 
     /// Removes what a truncation has taken out of a log. The caller syncs that.

@@ -42,15 +42,6 @@ pub type Written<D> = Result<WrittenRound<D>, LogDirFailure>;
 /// A round that was synced, or the error of the disk.
 pub type Synced<D> = Result<SyncedRound<D>, LogDirFailure>;
 
-/// Adds the next round to those that wait for their sync. After an error, no later round counts.
-pub fn joined<D: Disk>(waiting: Option<Written<D>>, next: Written<D>) -> Written<D> {
-    let Some(waiting) = waiting else { return next };
-    let mut first = waiting?;
-    let next = next?;
-    first.join(next);
-    Ok(first)
-}
-
 impl<D: Disk> WrittenRound<D> {
     /// Adds the round that was written next. Both are then synced together.
     pub fn join(&mut self, next: WrittenRound<D>) {
