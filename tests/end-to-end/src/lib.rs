@@ -31,5 +31,3 @@ pub mod tally;
 pub mod test_topic;
 pub mod upgrade;
 pub mod view;
-
-use quipu_launcher::addresses;

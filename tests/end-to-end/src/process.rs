@@ -4,8 +4,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use quipu_launcher::process::Process;
-
 /// Returns the command of the binary under test, without arguments.
 pub fn quipu() -> Command {
     Command::new(binary())
