@@ -8,7 +8,8 @@ use serde_json::Value;
 use crate::process::{cargo, command, output};
 
 /// Directories whose files a package uses at run time. Cargo does not know of this use.
-const USED_BY: [(&str, &str); 2] = [("tests/scenarios", "quipu-sim"), ("server", END_TO_END)];
+const USED_BY: [(&str, &str); 3] =
+    [("tests/scenarios", "quipu-sim"), ("server", END_TO_END), ("core/src", END_TO_END)];
 
 /// Files that affect the build of every package.
 const BUILDS_ALL: [&str; 3] = ["Cargo.toml", "Cargo.lock", ".cargo/config.toml"];
