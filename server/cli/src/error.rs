@@ -130,8 +130,8 @@ pub enum PositionError {
     #[error("is not TOPIC,PARTITION,WHERE: three cells between commas, semicolons or tabs")]
     WrongCells,
     #[error(
-        "is neither TOPIC,PARTITION,WHERE nor a header of exactly the columns topic, partition \
-         and offset; remove titles, comments and other columns"
+        "is neither TOPIC,PARTITION,WHERE nor a header that names topic, partition and offset \
+         once each; remove titles, comments and a column of groups"
     )]
     WrongHeader,
     #[error("has '{text}' where a partition belongs")]

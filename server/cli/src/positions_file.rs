@@ -54,14 +54,13 @@ fn positions(text: &str) -> Result<Wanted, (usize, PositionError)> {
 
     // Every position has a number, and a header has none.
     let header = rows.next_if(|row| row.1.iter().all(|cell| cell.parse::<i64>().is_err()));
-    let order = match header {
-        Some((line, names)) => column_order(&names).ok_or((line, PositionError::WrongHeader))?,
-        None => [0, 1, 2],
-    };
+    let (line, names) = header.unwrap_or((0, COLUMNS.map(String::from).into()));
+    let order = column_order(&names).ok_or((line, PositionError::WrongHeader))?;
 
     let mut seen: BTreeMap<TopicPartition, (usize, ResetTarget)> = BTreeMap::new();
     for (line, cells) in rows {
-        let (partition, to) = position(&cells, order).map_err(|mistake| (line, mistake))?;
+        let (partition, to) =
+            position(&cells, order, names.len()).map_err(|mistake| (line, mistake))?;
 
         let (first, earlier) = *seen.entry(partition.clone()).or_insert((line, to));
         if earlier != to {
@@ -92,24 +91,33 @@ fn cells(line: &str) -> Vec<String> {
     cells
 }
 
-/// Returns the index of each of [`COLUMNS`] in a header that names exactly those. Another column,
-/// such as a group or a second offset, could change what the rows mean.
+/// Returns the index of each of [`COLUMNS`] in a header that names each once. Other columns are
+/// ignored, except for one of groups: its rows may be meant for another group.
 fn column_order(names: &[String]) -> Option<[usize; 3]> {
-    let index = |column| names.iter().position(|name| name.eq_ignore_ascii_case(column));
-    let [topic, partition, offset] = COLUMNS.map(index);
+    let indexes = |column| -> Vec<usize> {
+        (0..names.len()).filter(|at| names[*at].eq_ignore_ascii_case(column)).collect()
+    };
 
-    (names.len() == COLUMNS.len()).then_some([topic?, partition?, offset?])
+    match COLUMNS.map(indexes).each_ref().map(Vec::as_slice) {
+        [[topic], [partition], [offset]] if indexes("group").is_empty() => {
+            Some([*topic, *partition, *offset])
+        }
+        _ => None,
+    }
 }
 
+/// Parses a row of a table that has `width` columns.
 fn position(
     cells: &[String],
     order: [usize; 3],
+    width: usize,
 ) -> Result<(TopicPartition, ResetTarget), PositionError> {
-    if cells.len() != COLUMNS.len() || cells.iter().any(String::is_empty) {
+    let wanted = order.map(|index| cells.get(index).map_or("", String::as_str));
+    if cells.len() > width || wanted.contains(&"") {
         return Err(PositionError::WrongCells);
     }
 
-    let [topic, number, target] = order.map(|index| cells[index].as_str());
+    let [topic, number, target] = wanted;
     let partition =
         number.parse().map_err(|_| PositionError::NotAPartition { text: number.into() })?;
     let target = to(target).map_err(PositionError::NotAPosition)?;
@@ -145,6 +153,7 @@ mod tests {
             "t;0;5;\r\n;;\r\n\r\n\"t\";\"1\";\"7\"",
             "t\t0\t5\rt\t1\t7\r",
             "\nOffset, Topic, Partition\n5, t, 0\n7, t, 1",
+            "note,topic,partition,offset,by\n,t,0,5\nlate,t,1,7,ann",
         ] {
             let expected = vec![(0, ResetTarget::Offset(5)), (1, ResetTarget::Offset(7))];
             assert_eq!(offsets(text), Ok(expected), "{text}");
@@ -159,8 +168,13 @@ mod tests {
     }
 
     #[test]
-    fn header_with_other_columns_is_refused() {
-        for header in ["Offsets of May", "topic,partition,to", "group,topic,partition,offset"] {
+    fn unclear_header_is_refused() {
+        for header in [
+            "Offsets of May",
+            "topic,partition,to",
+            "group,topic,partition,offset",
+            "topic,partition,offset,offset",
+        ] {
             let refusal = positions(&format!("{header}\nt,0,5")).err();
             assert_eq!(refusal, Some((1, PositionError::WrongHeader)), "{header}");
         }
