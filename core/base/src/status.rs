@@ -4,6 +4,7 @@ use std::fmt;
 
 use quipu_protocol::ids::Offset;
 use quipu_protocol::time::Timestamp;
+use strum::{EnumString, IntoStaticStr};
 
 /// The name of the config by which the history of a group is asked for. Each line has a time in
 /// milliseconds and an event.
@@ -13,7 +14,8 @@ pub const HISTORY: &str = "quipu.history";
 pub const TRAFFIC: &str = "quipu.traffic";
 
 /// What an event is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumString, IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum EventKind {
     /// A broker has started, is stopping, or was fenced.
     Broker,
@@ -40,16 +42,9 @@ pub struct ClusterEvent {
 }
 
 impl EventKind {
-    const ALL: [EventKind; 4] = [Self::Broker, Self::Election, Self::Isr, Self::Rebalance];
-
     /// Returns the word for this kind.
     pub fn name(self) -> &'static str {
-        match self {
-            EventKind::Broker => "broker",
-            EventKind::Election => "election",
-            EventKind::Isr => "isr",
-            EventKind::Rebalance => "rebalance",
-        }
+        self.into()
     }
 }
 
@@ -59,8 +54,7 @@ impl ClusterEvent {
         let mut words = line.splitn(4, ' ');
         let at = Timestamp(words.next()?.parse().ok()?);
         let position = words.next()?.parse().ok().map(Offset);
-        let name = words.next()?;
-        let kind = EventKind::ALL.into_iter().find(|kind| kind.name() == name)?;
+        let kind: EventKind = words.next()?.parse().ok()?;
 
         Some(ClusterEvent { at, position, kind, text: words.next()?.to_owned() })
     }

@@ -395,24 +395,15 @@ pub struct Assigned {
 }
 
 /// Why a single request has no response.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The brokers do not support the request, or not with these fields. It was not sent.
+    #[error("{0}")]
     Unsupported(String),
     /// The request was not sent, or was refused. It has had no effect.
+    #[error("{0}")]
     Failed(Failure),
     /// The request was sent and its response is lost. It may have had an effect.
+    #[error("{0} (the broker may have carried out the request)")]
     Unknown(Failure),
-}
-
-impl fmt::Display for CallError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            CallError::Unsupported(text) => f.write_str(text),
-            CallError::Failed(failure) => failure.fmt(f),
-            CallError::Unknown(failure) => {
-                write!(f, "{failure} (the broker may have carried out the request)")
-            }
-        }
-    }
 }

@@ -1,10 +1,12 @@
 //! What the registry needs to know about Avro, Protobuf and JSON Schema.
 
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 /// The language of a schema.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
 #[serde(rename_all = "UPPERCASE")]
+#[strum(serialize_all = "UPPERCASE")]
 pub enum SchemaType {
     /// Apache Avro.
     #[default]
@@ -52,10 +54,6 @@ impl SchemaType {
 
     /// Returns its name in requests and records.
     pub fn name(self) -> &'static str {
-        match self {
-            SchemaType::Avro => "AVRO",
-            SchemaType::Json => "JSON",
-            SchemaType::Protobuf => "PROTOBUF",
-        }
+        self.into()
     }
 }

@@ -12,11 +12,13 @@ pub struct Level {
 }
 
 /// Which changes a subject accepts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr, strum::EnumString)]
+#[strum(serialize_all = "UPPERCASE", ascii_case_insensitive)]
 pub(crate) enum Mode {
     ReadWrite,
     ReadOnly,
     /// As the global mode, it also holds for subjects with a mode of their own.
+    #[strum(serialize = "READONLY_OVERRIDE")]
     ReadOnlyOverride,
     /// New schemas bring their ids, and are not checked for compatibility.
     Import,
@@ -56,17 +58,10 @@ impl Level {
 
 impl Mode {
     pub(crate) fn parse(name: &str) -> Option<Mode> {
-        let all = [Mode::ReadWrite, Mode::ReadOnly, Mode::ReadOnlyOverride, Mode::Import];
-
-        all.into_iter().find(|mode| mode.name().eq_ignore_ascii_case(name))
+        name.parse().ok()
     }
 
     pub(crate) fn name(self) -> &'static str {
-        match self {
-            Mode::ReadWrite => "READWRITE",
-            Mode::ReadOnly => "READONLY",
-            Mode::ReadOnlyOverride => "READONLY_OVERRIDE",
-            Mode::Import => "IMPORT",
-        }
+        self.into()
     }
 }

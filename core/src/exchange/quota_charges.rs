@@ -58,18 +58,6 @@ impl QuotaMeter {
         self.throttles.set(quotas, window);
     }
 
-    /// Does [`QuotaMeter::arriving`] and [`QuotaMeter::limit_fetch`] for a decoded request.
-    pub fn request(&mut self, now: Instant, client: &Client, request: &mut Request) -> i32 {
-        self.limit_fetch(client, request);
-
-        match request {
-            Request::Produce(produce) => {
-                self.count(now, client, ApiKey::Produce, produce.frame_bytes)
-            }
-            other => self.count(now, client, other.key(), 0),
-        }
-    }
-
     /// Counts a request of `frame_bytes`, and returns how long it waits: for what its client owed
     /// before, so that a new connection does not escape a throttle. Beyond [`REQUEST_WAIT_MS`], the
     /// request is not counted, and the caller asks again after [`pause_before_counting_ms`].

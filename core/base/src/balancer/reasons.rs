@@ -1,6 +1,7 @@
 //! The reasons for which the balancer moves a partition or avoids a broker. The metadata stores them.
 
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 /// Why a broker gets no replicas from the balancer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,7 +15,10 @@ pub enum Exclusion {
 }
 
 /// Why a partition moves, the most urgent first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, IntoStaticStr,
+)]
+#[strum(serialize_all = "snake_case")]
 pub enum Reason {
     /// A broker is being decommissioned.
     Drain,
@@ -42,15 +46,6 @@ impl Reason {
 
     /// Returns a word for programs.
     pub fn name(self) -> &'static str {
-        match self {
-            Reason::Drain => "drain",
-            Reason::Heal => "heal",
-            Reason::Disk => "disk",
-            Reason::Racks => "racks",
-            Reason::TopicReplicas => "topic_replicas",
-            Reason::Replicas => "replicas",
-            Reason::Bytes => "bytes",
-            Reason::Leaders => "leaders",
-        }
+        self.into()
     }
 }

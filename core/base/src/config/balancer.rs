@@ -1,6 +1,7 @@
 //! The configs of the balancer.
 
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use crate::config::settings::Settings;
 
@@ -8,7 +9,8 @@ use crate::config::settings::Settings;
 pub const BALANCER: &str = "quipu.balancer";
 
 /// What the balancer does by itself.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum BalancerMode {
     /// It only empties the brokers that an operator decommissions.
     Off,
@@ -39,11 +41,7 @@ pub struct BalancerConfig {
 impl BalancerMode {
     /// Returns the value of the config for this mode.
     pub fn name(self) -> &'static str {
-        match self {
-            BalancerMode::Off => "off",
-            BalancerMode::Advise => "advise",
-            BalancerMode::On => "on",
-        }
+        self.into()
     }
 }
 

@@ -1,5 +1,7 @@
 //! Finding the name that a person probably meant: the nearest one by edit distance.
 
+use strsim::levenshtein;
+
 /// A unit with which the names of configs end.
 #[derive(Debug, PartialEq, Eq)]
 struct Unit {
@@ -37,7 +39,7 @@ pub fn nearest<'a>(wrong: &str, names: impl IntoIterator<Item = &'a str>) -> Opt
 
     pairs
         .filter(|(reading, name)| has_unit_of(reading, name))
-        .map(|(reading, name)| (distance(reading, name), reading, name))
+        .map(|(reading, name)| (levenshtein(reading, name), reading, name))
         .filter(|(distance, reading, _)| *distance <= reading.chars().count().div_ceil(3))
         .min_by_key(|(distance, reading, name)| (*distance, !reading.ends_with(name)))
         .map(|(_, _, name)| name)
@@ -77,7 +79,9 @@ fn has_unit_of(wrong: &str, name: &str) -> bool {
 
     match unit_of(wrong) {
         Some(written) => written == unit,
-        None => wrong.ends_with(suffix) || distance(last_word(wrong), suffix) <= suffix.len() / 2,
+        None => {
+            wrong.ends_with(suffix) || levenshtein(last_word(wrong), suffix) <= suffix.len() / 2
+        }
     }
 }
 
@@ -119,33 +123,9 @@ pub fn unknown<'a>(what: &str, wrong: &str, names: impl IntoIterator<Item = &'a 
     UnknownName::new(what, wrong, names).to_string()
 }
 
-/// Returns the Levenshtein distance in characters.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in b.iter().enumerate() {
-            let replaced = diagonal + usize::from(from != *to);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-
-    row[b.len()]
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{distance, nearest, unknown};
-
-    #[test]
-    fn distance_counts_insertions_deletions_and_replacements() {
-        assert_eq!(distance("kitten", "sitting"), 3);
-        assert_eq!(distance("", "abc"), 3);
-        assert_eq!(distance("abc", "abc"), 0);
-    }
+    use super::{nearest, unknown};
 
     #[test]
     fn suggestion_keeps_the_quantity_and_names_another_unit() {

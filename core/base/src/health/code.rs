@@ -1,7 +1,8 @@
 //! The codes of all problems and notes. Their names are stable: scripts, metrics and alerts use them.
 
 /// How urgent a finding is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Severity {
     /// Clients fail, or records are lost or in danger.
     Critical,
@@ -14,11 +15,7 @@ pub enum Severity {
 impl Severity {
     /// Returns the word for programs.
     pub fn name(self) -> &'static str {
-        match self {
-            Severity::Critical => "critical",
-            Severity::Warning => "warning",
-            Severity::Note => "note",
-        }
+        self.into()
     }
 }
 

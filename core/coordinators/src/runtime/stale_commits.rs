@@ -4,7 +4,6 @@
 //! partition may be from different times, so the open transaction may be an earlier or a later one,
 //! which its producer has aborted.
 
-use std::fmt;
 use std::ops::Range;
 
 use quipu_metadata::Metadata;
@@ -19,34 +18,21 @@ use crate::transaction::{Markers, Transactions, Verdict};
 const MAX_SKEW_MS: i64 = 500;
 
 /// A sign that a commit is not for the open transaction, which begins at this offset.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, strum::Display)]
 pub(crate) enum Mismatch {
     /// The transaction stays open until an operator ends it.
+    #[strum(to_string = "the transaction at offset {0} stays open. Its coordinator seems to \
+                 commit another one of that producer, because their logs are from different times. \
+                 Read its records, and end it with `quipu txn abort` or `quipu txn commit`")]
     Likely(Offset),
     /// The copies needed no recovery, so they may be from one moment, and only the clocks may differ.
     /// The transaction is committed and reported: if it stayed open, the producer's next abort would
     /// take its records.
-    Possible(Offset),
-}
-
-impl fmt::Display for Mismatch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Mismatch::Likely(offset) => write!(
-                f,
-                "the transaction at offset {offset} stays open. Its coordinator seems to commit \
-                 another one of that producer, because their logs are from different times. Read \
-                 its records, and end it with `quipu txn abort` or `quipu txn commit`"
-            ),
-            Mismatch::Possible(offset) => write!(
-                f,
-                "the transaction at offset {offset} is committed, but its producer may have \
+    #[strum(to_string = "the transaction at offset {0} is committed, but its producer may have \
                  aborted it: its time is not that of the coordinator's transaction. Either the \
                  restored copies are from different times, or clocks differ. Check its records \
-                 before consumers read them"
-            ),
-        }
-    }
+                 before consumers read them")]
+    Possible(Offset),
 }
 
 /// Returns the time from the start to the decision of a committed transaction, if its producer is

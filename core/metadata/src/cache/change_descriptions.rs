@@ -17,23 +17,34 @@ use crate::cluster::records::MetadataRecord;
 const NAMED_PARTITIONS: usize = 3;
 
 /// Why a broker can neither lead nor be in sync.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
 enum Absence {
+    #[strum(to_string = "was fenced")]
     Fenced,
+    #[strum(to_string = "is shutting down")]
     Stopping,
+    #[strum(to_string = "has restarted")]
     Restarted,
+    #[strum(to_string = "was unregistered")]
     Unregistered,
 }
 
 /// Why a partition has changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
 enum Reason {
+    #[strum(to_string = "broker {0} {1}")]
     Absent(BrokerId, Absence),
+    #[strum(to_string = "an unclean election, which may have lost records")]
     Unclean,
+    #[strum(to_string = "a replica that may lead is back")]
     ReplicaIsBack,
+    #[strum(to_string = "a reassignment has ended")]
     Reassignment,
+    #[strum(to_string = "the preferred leader is in sync, and takes over")]
     Preferred,
+    #[strum(to_string = "broker {0} has trouble with its disk, its log or its clock")]
     HandedOver(BrokerId),
+    #[strum(to_string = "it has not kept up, or cannot write its log")]
     Behind,
 }
 
@@ -235,33 +246,6 @@ impl fmt::Display for Affected {
         match self.count - self.named.len() {
             0 => Ok(()),
             more => write!(f, " and {more} more"),
-        }
-    }
-}
-
-impl fmt::Display for Absence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Absence::Fenced => "was fenced",
-            Absence::Stopping => "is shutting down",
-            Absence::Restarted => "has restarted",
-            Absence::Unregistered => "was unregistered",
-        })
-    }
-}
-
-impl fmt::Display for Reason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Reason::Absent(broker, absence) => write!(f, "broker {broker} {absence}"),
-            Reason::Unclean => f.write_str("an unclean election, which may have lost records"),
-            Reason::ReplicaIsBack => f.write_str("a replica that may lead is back"),
-            Reason::Reassignment => f.write_str("a reassignment has ended"),
-            Reason::Preferred => f.write_str("the preferred leader is in sync, and takes over"),
-            Reason::HandedOver(broker) => {
-                write!(f, "broker {broker} has trouble with its disk, its log or its clock")
-            }
-            Reason::Behind => f.write_str("it has not kept up, or cannot write its log"),
         }
     }
 }

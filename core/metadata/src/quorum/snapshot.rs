@@ -19,11 +19,6 @@ impl Quorum {
         self.snapshot = Some(of);
     }
 
-    /// Returns the newest durable snapshot.
-    pub fn snapshot(&self) -> Option<OffsetAndEpoch> {
-        self.snapshot
-    }
-
     /// Notes whether the snapshot from [`Output::KeepSnapshot`] is durable. `kept` is false if it
     /// could not be read or stored. If this node still waits for the snapshot, its log restarts at
     /// the snapshot's end.

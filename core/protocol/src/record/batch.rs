@@ -32,8 +32,9 @@ const TRANSACTIONAL: i16 = 1 << 4;
 const CONTROL: i16 = 1 << 5;
 const DELETE_HORIZON: i16 = 1 << 6;
 
-/// How the records of a batch are compressed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// How the records of a batch are compressed. It is displayed as `compression.type` spells it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display, strum::FromRepr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Codec {
     /// Not compressed.
     None = 0,
@@ -79,32 +80,12 @@ impl Codec {
     /// Returns the codec with this number, if there is one.
     #[inline]
     pub fn from_id(id: i16) -> Option<Codec> {
-        match id {
-            0 => Some(Codec::None),
-            1 => Some(Codec::Gzip),
-            2 => Some(Codec::Snappy),
-            3 => Some(Codec::Lz4),
-            4 => Some(Codec::Zstd),
-            _ => None,
-        }
+        Codec::from_repr(usize::try_from(id).ok()?)
     }
 
     /// Returns the codec's number in the attributes (Kafka: `CompressionType.id`).
     pub fn id(self) -> i16 {
         self as i16
-    }
-}
-
-/// Formats the codec as `compression.type` spells it.
-impl std::fmt::Display for Codec {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Codec::None => "none",
-            Codec::Gzip => "gzip",
-            Codec::Snappy => "snappy",
-            Codec::Lz4 => "lz4",
-            Codec::Zstd => "zstd",
-        })
     }
 }
 

@@ -2,7 +2,7 @@
 //! encoding.
 
 /// The error for a varint that does not end.
-pub(super) const CUT: &str = "it is cut short";
+pub(crate) const CUT: &str = "it is cut short";
 /// The error for a varint that is too large for its type.
 pub(super) const TOO_LARGE: &str = "a varint does not fit its type";
 

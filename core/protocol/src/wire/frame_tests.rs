@@ -323,14 +323,14 @@ fn records_of_a_fetch_answer_are_spliced_in_and_not_copied() {
     let chunks = vec![Bytes::from(vec![1; 5000]), Bytes::from(vec![2; 100])];
     let mut out = Out::new();
     encode_response(&mut out, 7, 12, &fetched(Some(Records::Held(chunks.clone()))).into()).unwrap();
-    let length = out.len();
     let mut written = Vec::new();
     out.take(&mut written);
     for chunk in &chunks {
         assert!(written.iter().any(|w| w.as_ptr() == chunk.as_ptr() && w.len() == chunk.len()));
     }
-    assert_eq!(written.iter().map(Bytes::len).sum::<usize>(), length);
-    let joined = Bytes::from(written.concat()).slice(4..);
+    let mut joined = Bytes::from(written.concat());
+    let prefix = joined.split_to(4);
+    assert_eq!(prefix[..], (joined.len() as i32).to_be_bytes());
     let (_, Response::Fetch(read)) = decode_response(ApiKey::Fetch, 12, &joined).unwrap() else {
         panic!("another response")
     };
@@ -384,23 +384,17 @@ fn a_hint_that_an_old_version_lacks_is_dropped_and_other_fields_are_an_error() {
         (error.fault, error.message, error.field),
         (Fault::NotInVersion(6), "FetchResponse", "session_id")
     );
-    assert!(out.is_empty(), "nothing of a frame that failed is left");
+    assert!(out.take_joined().is_empty(), "nothing of a frame that failed is left");
 }
 
 #[test]
 fn a_frame_that_fails_leaves_the_ones_before_it() {
     let mut out = Out::new();
-    encode_response(
-        &mut out,
-        1,
-        12,
-        &fetched(Some(Records::Held(vec![Bytes::from_static(b"r")]))).into(),
-    )
-    .unwrap();
-    let before = out.len();
+    let response = || fetched(Some(Records::Held(vec![Bytes::from_static(b"r")])));
+    encode_response(&mut out, 1, 12, &response().into()).unwrap();
+    let before = 4 + answered(response(), 12).len();
     let session = FetchResponse { session_id: 1, ..Default::default() };
     encode_response(&mut out, 2, 6, &session.into()).unwrap_err();
-    assert_eq!(out.len(), before);
     encode_response(&mut out, 3, 12, &fetched(None).into()).unwrap();
     let all = out.take_joined();
     let first = u32::from_be_bytes(*all.first_chunk().unwrap()) as usize + 4;

@@ -29,16 +29,6 @@ impl Out {
         Out::default()
     }
 
-    /// Returns the number of bytes written and not taken yet, including records.
-    pub fn len(&self) -> usize {
-        self.fields.len() + self.spliced.iter().map(|(_, chunk)| chunk.len()).sum::<usize>()
-    }
-
-    /// Returns true if there is nothing to take.
-    pub fn is_empty(&self) -> bool {
-        self.fields.is_empty() && self.spliced.is_empty()
-    }
-
     /// Moves all bytes written so far to the end of `chunks`, which must be sent in order.
     pub fn take(&mut self, chunks: &mut Vec<Bytes>) {
         let mut cut = 0;

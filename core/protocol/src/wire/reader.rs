@@ -5,6 +5,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
+use crate::record::varint;
 use crate::wire::fault::{Fault, MAX_REQUEST_ELEMENTS, WireError};
 
 /// The longest string in Kafka's protocol, in bytes.
@@ -69,20 +70,10 @@ impl<'a> Reader<'a> {
     /// as in Kafka.
     #[inline]
     pub(crate) fn uvarint(&mut self) -> Result<u32, Fault> {
-        let mut value = 0_u32;
-        for shift in [0, 7, 14, 21, 28] {
-            let [byte] = self.array()?;
-            if shift == 28 && byte > 0x0f {
-                return Err(Fault::Varint);
-            }
-
-            value |= u32::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-
-        Err(Fault::Varint)
+        varint::take_u32(&mut self.rest).map_err(|why| match why {
+            varint::CUT => Fault::Truncated { wanted: 1, left: 0 },
+            _ => Fault::Varint,
+        })
     }
 
     /// Reads the length of a string, or `None` for null.

@@ -19,18 +19,12 @@ pub enum StorageError {
     Refused(#[from] Refusal),
     /// The disk failed.
     #[error("the disk failed: {0}{remedy}", remedy = remedy(.0))]
-    Disk(DiskError),
+    Disk(#[from] DiskError),
 }
 
 impl From<LogDirsRefusal> for StorageError {
     fn from(refusal: LogDirsRefusal) -> StorageError {
         StorageError::Refused(refusal.into())
-    }
-}
-
-impl From<DiskError> for StorageError {
-    fn from(error: DiskError) -> StorageError {
-        StorageError::Disk(error)
     }
 }
 

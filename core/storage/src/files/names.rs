@@ -1,6 +1,7 @@
 //! The names of the files and directories in a log directory, and parsing them.
 
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use strum::VariantArray;
 
 use crate::ops::TailKind;
 
@@ -133,7 +134,7 @@ pub(crate) fn deleted_dir(dir: &str, n: u64) -> String {
 }
 
 /// The kinds of files in a log's directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, VariantArray)]
 pub(crate) enum FileKind {
     /// Record batches.
     Log,
@@ -155,17 +156,6 @@ pub(crate) enum FileKind {
 }
 
 impl FileKind {
-    const ALL: [FileKind; 8] = [
-        FileKind::Salvaged,
-        FileKind::Unrecorded,
-        FileKind::Log,
-        FileKind::Index,
-        FileKind::TimeIndex,
-        FileKind::Aborted,
-        FileKind::Producers,
-        FileKind::DeletedLog,
-    ];
-
     fn suffix(self) -> &'static str {
         match self {
             FileKind::Log => ".log",
@@ -321,7 +311,7 @@ pub(crate) fn parse(name: &str) -> Option<Named> {
         };
     }
 
-    let kind = FileKind::ALL.into_iter().find(|k| k.suffix() == suffix)?;
+    let kind = FileKind::VARIANTS.iter().copied().find(|k| k.suffix() == suffix)?;
     Some(Named::File(number(stem)?, kind))
 }
 
@@ -354,7 +344,7 @@ mod tests {
         let point = (offset, LeaderEpoch(7));
         assert_eq!(parse(&known("d", point.0, point.1)[2..]), Some(Named::Known(point.0, point.1)));
 
-        for kind in FileKind::ALL {
+        for &kind in FileKind::VARIANTS {
             let path = file("d", offset, kind);
             assert_eq!(parse(&path[2..]), Some(Named::File(offset, kind)));
         }

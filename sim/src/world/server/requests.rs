@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quipu_base::caller::{Caller, Client};
 use quipu_base::sasl::{Context, FrameAction};
-use quipu_core::exchange::quota_charges::pause_before_counting_ms;
+use quipu_core::exchange::quota_charges::{RequestHead, pause_before_counting_ms};
 use quipu_core::exchange::replies::is_pipelined;
 use quipu_core::exchange::request_decoding::{self, Entry};
 use quipu_protocol::ids::ConnId;
@@ -46,7 +46,9 @@ impl Server {
                 }
 
                 let client = Arc::clone(&session.from);
-                let wait_ms = process.meter.request(now.mono, &client, &mut request);
+                let head = RequestHead::read(frame).expect("a decoded frame has a header");
+                let wait_ms = process.meter.arriving(now.mono, &client, head, frame.len());
+                process.meter.limit_fetch(&client, &mut request);
                 process.observe(
                     around.watch,
                     now.mono,

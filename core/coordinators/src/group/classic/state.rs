@@ -9,7 +9,7 @@ use crate::group::records::{Id, StoredGroup, StoredMember};
 use crate::group::timers::Alarm;
 
 /// The state of a group (Kafka: `ClassicGroupState`). A group that does not exist is Dead.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::IntoStaticStr)]
 pub(crate) enum State {
     /// The group has no members.
     #[default]
@@ -25,12 +25,7 @@ pub(crate) enum State {
 impl State {
     /// Returns the name as in Kafka.
     pub(crate) fn name(self) -> &'static str {
-        match self {
-            State::Empty => "Empty",
-            State::PreparingRebalance => "PreparingRebalance",
-            State::CompletingRebalance => "CompletingRebalance",
-            State::Stable => "Stable",
-        }
+        self.into()
     }
 }
 
