@@ -74,7 +74,7 @@ impl<T> Default for Partial<T> {
 pub enum AdminError {
     /// A request has got no response.
     #[error("{}{}", .0, hint(.0))]
-    Unanswered(CallError),
+    Unanswered(#[from] CallError),
 
     /// A request has got no response, although a broker of the cluster has answered another one.
     #[error("{0} (a broker of the cluster is down or hangs; `quipu cluster health` tells more)")]
@@ -592,12 +592,6 @@ impl AdminError {
     /// Fails with all of these errors, if there are any.
     pub(crate) fn check_all(errors: Vec<AdminError>) -> Result<(), AdminError> {
         if errors.is_empty() { Ok(()) } else { Err(AdminError::Several(errors)) }
-    }
-}
-
-impl From<CallError> for AdminError {
-    fn from(error: CallError) -> AdminError {
-        AdminError::Unanswered(error)
     }
 }
 

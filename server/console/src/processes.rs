@@ -14,7 +14,7 @@ pub struct Processes {
 }
 
 /// What is done to a broker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 pub enum ProcessCommand {
     /// End it at once, as a crash does.
     Kill,
@@ -42,12 +42,7 @@ impl ProcessCommand {
         [Self::Kill, Self::Pause, Self::Resume, Self::Restart];
 
     pub(crate) fn label(self) -> &'static str {
-        match self {
-            ProcessCommand::Kill => "Kill",
-            ProcessCommand::Pause => "Pause",
-            ProcessCommand::Resume => "Resume",
-            ProcessCommand::Restart => "Restart",
-        }
+        self.into()
     }
 }
 

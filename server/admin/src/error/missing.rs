@@ -1,35 +1,26 @@
 //! What a response may lack.
 
-use std::fmt;
-
 use quipu_client::TopicPartition;
 
 /// The part that a response lacks.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, strum::Display)]
 pub enum Missing {
     /// The result for the only topic of the request.
+    #[strum(to_string = "the topic")]
     TopicResult,
     /// The result for the configs of the request.
+    #[strum(to_string = "the configs")]
     Configs,
     /// The topic of this name.
+    #[strum(to_string = "topic {0}")]
     Topic(String),
     /// This partition.
+    #[strum(to_string = "{0}")]
     Partition(TopicPartition),
     /// The group with this id.
+    #[strum(to_string = "group {0}")]
     Group(String),
     /// The transaction with this transactional id.
+    #[strum(to_string = "transactional id {0}")]
     Transaction(String),
-}
-
-impl fmt::Display for Missing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Missing::TopicResult => f.write_str("the topic"),
-            Missing::Configs => f.write_str("the configs"),
-            Missing::Topic(name) => write!(f, "topic {name}"),
-            Missing::Partition(partition) => write!(f, "{partition}"),
-            Missing::Group(id) => write!(f, "group {id}"),
-            Missing::Transaction(id) => write!(f, "transactional id {id}"),
-        }
-    }
 }

@@ -1,6 +1,7 @@
 //! Writes a record that a visitor has entered, or a stored one once more.
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER_PERMISSIVE;
 use quipu_admin::error::{AdminError, BrokerError};
 use quipu_client::{NewRecord, Outcome, ProducerSettings};
 use quipu_protocol::record::RecordHeader;
@@ -184,12 +185,13 @@ async fn read_bytes(
             Ok(_) => Ok(Some(text.into())),
             Err(why) => Err(wrong(format!("is not JSON: {why}."))),
         },
-        Encoding::Hex => match from_hex(&text) {
-            Some(bytes) => Ok(Some(bytes.into())),
-            None => {
-                Err(wrong("is not hex. Write two digits for each byte, as in 00 1f ff.".into()))
-            }
-        },
+        Encoding::Hex => {
+            let digits = text.replace(char::is_whitespace, "");
+            let why = "is not hex. Write two digits for each byte, as in 00 1f ff.";
+            let bytes =
+                HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).map_err(|_| wrong(why.into()))?;
+            Ok(Some(bytes.into()))
+        }
         Encoding::WithSchema if field == "key" && text.is_empty() => Ok(None),
         Encoding::WithSchema => encode(visit, field, &text).await.map(Some),
         Encoding::Null if text.is_empty() => Ok(None),
@@ -212,14 +214,6 @@ async fn encode(visit: &Visit<'_>, field: &'static str, json: &str) -> Result<By
         let schema = format!("version {} of {}", version.version, shown(subject));
         ConsoleError::invalid(field, format!("The {field} does not fit {schema}: {why}."))
     })
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text.chars().filter(|c| !c.is_whitespace()).map(|c| c.to_digit(16));
-    let digits: Vec<u32> = digits.collect::<Option<_>>()?;
-    let (pairs, odd) = digits.as_chunks::<2>();
-
-    odd.is_empty().then(|| pairs.iter().map(|[high, low]| (high * 16 + low) as u8).collect())
 }
 
 fn read_header(line: &str) -> Result<RecordHeader, ConsoleError> {

@@ -14,8 +14,10 @@ const MESSAGE_BYTES: usize = 1_200;
 const SILENT_BROKERS: usize = 5;
 
 /// Whether something is good or bad.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub(crate) enum Tone {
+    #[strum(serialize = "")]
     Neutral,
     Good,
     Warn,
@@ -47,12 +49,7 @@ struct Empty<'a> {
 
 impl Tone {
     pub(crate) fn class(self) -> &'static str {
-        match self {
-            Tone::Neutral => "",
-            Tone::Good => "good",
-            Tone::Warn => "warn",
-            Tone::Bad => "bad",
-        }
+        self.into()
     }
 }
 

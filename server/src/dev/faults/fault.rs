@@ -1,6 +1,5 @@
 //! The faults, as subcommands of `quipu dev fault` and as JSON.
 
-use std::fmt;
 use std::str::FromStr;
 
 use clap::Subcommand;
@@ -122,13 +121,17 @@ pub(super) enum Fault {
 }
 
 /// One end of a link.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display)]
 #[serde(try_from = "Value", into = "String")]
 pub(super) enum End {
+    #[strum(to_string = "broker {0}")]
     Broker(u16),
+    #[strum(to_string = "all brokers")]
     Brokers,
     /// The connections with this client id.
+    #[strum(to_string = "client {0:?}")]
     Client(String),
+    #[strum(to_string = "all clients")]
     Clients,
 }
 
@@ -162,17 +165,6 @@ impl From<End> for String {
             End::Brokers => "brokers".into(),
             End::Client(id) => format!("client:{id}"),
             End::Clients => "clients".into(),
-        }
-    }
-}
-
-impl fmt::Display for End {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            End::Broker(id) => write!(f, "broker {id}"),
-            End::Brokers => f.write_str("all brokers"),
-            End::Client(id) => write!(f, "client {id:?}"),
-            End::Clients => f.write_str("all clients"),
         }
     }
 }
