@@ -38,6 +38,10 @@ const DENSE_PER_MILLE: u64 = 180;
 /// The percentage of plans with damage whose operator salvages what has no intact replica.
 const SALVAGE_PERCENT: u64 = 75;
 
+/// The percentage of single brokers whose disk is spared the damage of their plan. No replica can
+/// repair it, so H1 does not cover such a run, and too many of them take it below its floor.
+const SPARED_ALONE_PERCENT: u64 = 40;
+
 /// The percentage of plans with a bucket.
 const BUCKET_PERCENT: u64 = 12;
 
@@ -70,7 +74,7 @@ impl Brokers {
         let draw = Rng::new(seed ^ 0x7369_7a65).below(1_000);
         let is_large = draw < self.large_per_mille(count);
 
-        let plan = match count {
+        let mut plan = match count {
             _ if BALANCED.contains(&count) && is_large => return Plan::draw_balanced(seed, count),
             _ if BALANCED.contains(&count) => return Plan::draw_small_balanced(seed, count),
             _ if self == Brokers::Loaded && is_large => return Plan::draw_heavy_load(seed),
@@ -89,6 +93,12 @@ impl Brokers {
             _ if draw < DENSE_PER_MILLE => Plan::draw_dense(seed, count),
             _ => draw_narrow(seed, count),
         };
+
+        let is_spared = Rng::new(seed ^ 0x0073_7061_7265).percent(SPARED_ALONE_PERCENT);
+        if count == 1 && is_spared {
+            plan.faults.retain(|fault| !fault.what.damages());
+        }
+
         let salvages = plan.damages() && Rng::new(seed ^ 0x7361_6c76).percent(SALVAGE_PERCENT);
         let plan = with_drawn_registry(with_drawn_balancer(plan));
         let plan = Plan { salvages, ..with_drawn_defaults(plan) };
