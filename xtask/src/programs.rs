@@ -12,6 +12,10 @@ use crate::process::{cargo, command, output};
 /// The test program whose tests take minutes each. Cargo builds it only when it is named.
 pub(crate) const LONG: &str = "long";
 
+/// The end-to-end test that runs alone. It keeps a debug server busy for 20 s, and if other tests
+/// stretch that, the server takes its clients for slow and closes their connections.
+const NEEDS_THE_PROCESSORS: &str = "limits::large_requests_wait_for_each_other";
+
 /// The file below `target` in which [`build_all`] keeps cargo's messages.
 const MESSAGES: &str = "steps/programs.jsonl";
 
@@ -110,7 +114,11 @@ pub(crate) fn end_to_end(server: &Path) -> Result<Vec<Command>, String> {
     let mut programs = built()?;
     programs.retain(|program| program.is_end_to_end() && program.name != LONG);
 
-    Ok(programs.iter().map(|program| program.command(server, &["--include-ignored"])).collect())
+    let together = ["--include-ignored", "--skip", NEEDS_THE_PROCESSORS];
+    let mut tests: Vec<Command> = programs.iter().map(|it| it.command(server, &together)).collect();
+
+    tests.push(named("end_to_end")?.command(server, &[NEEDS_THE_PROCESSORS]));
+    Ok(tests)
 }
 
 /// Fixes the seeds and the number of threads, unless the environment sets them. Many tests wait for
