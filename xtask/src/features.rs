@@ -2,6 +2,7 @@
 //!
 //! Cargo joins the features that the selected packages ask for. If a package that only some builds
 //! select adds a feature to a common dependency, everything above that dependency is built twice.
+//! And CI builds the server only with the tests, so it must not rely on a feature that they select.
 
 use std::collections::BTreeSet;
 
@@ -14,18 +15,27 @@ const SERVER: [&str; 2] = ["--edges=no-dev", "--package=quipu"];
 const SIMULATOR: [&str; 2] = ["--package=quipu-sim", "--package=quipu-request-cost"];
 
 /// Returns a violation for each dependency that has other features with `--workspace` than without,
-/// or with the simulator than in the server alone.
+/// or with the simulator or the tests than in the server alone.
 pub(crate) fn violations() -> Result<Vec<String>, String> {
+    let workspace = tree(&["--workspace"])?;
+    let server = tree(&SERVER)?;
     let mut violations = differences(
         &tree(&[])?,
-        &tree(&["--workspace"])?,
+        &workspace,
         "`--workspace` selects other features; select them in tests/Cargo.toml too",
     );
 
     violations.extend(differences(
-        &tree(&SERVER)?,
+        &server,
         &tree(&[SERVER, SIMULATOR].concat())?,
         "the simulator selects features that the server does not; do without them",
+    ));
+
+    let direct = tree(&["--workspace", "--edges=no-dev", "--depth=1"])?;
+    violations.extend(differences(
+        &among(&server, &direct),
+        &workspace,
+        "the tests select features that the server does not; select them for the server too",
     ));
     Ok(violations)
 }
@@ -44,6 +54,14 @@ fn differences(few: &str, more: &str, advice: &str) -> Vec<String> {
     packages(few).difference(&packages(more)).map(describe).collect()
 }
 
+/// Returns the lines of `tree` whose packages are also in `others`, with any features.
+fn among(tree: &str, others: &str) -> String {
+    let others: BTreeSet<_> = others.lines().map(|line| line.split(':').next()).collect();
+    let common = tree.lines().filter(|line| others.contains(&line.split(':').next()));
+
+    common.collect::<Vec<_>>().join("\n")
+}
+
 fn packages(tree: &str) -> BTreeSet<&str> {
     // Cargo marks a package that it has listed before.
     tree.lines().map(|line| line.trim_end_matches("(*)").trim_end()).collect()
@@ -55,4 +73,9 @@ fn added_feature_is_found_and_added_package_is_not() {
 
     assert_eq!(differences(default, "a v1: std\nb v1: \nc v1: std", "").len(), 0);
     assert_eq!(differences(default, "a v1: legacy,std\nb v1: ", "").len(), 1);
+}
+
+#[test]
+fn packages_are_selected_whatever_their_features() {
+    assert_eq!(among("a v1: std\nb v1: \na v2: ", "a v1: legacy"), "a v1: std");
 }
