@@ -5,7 +5,7 @@ import time
 from cluster import COPIES, until
 from launcher import PATIENCE_S
 from mock_s3 import error, no_fault
-from restores import LACKING, dry_run, restore, wait_for_copy, wait_for_restore_point
+from restores import LACKING, dry_run, restore, wait_for_restore_point
 
 # Two intervals and ten seconds.
 LATE_S = 13
@@ -52,7 +52,7 @@ def test_a_transaction_that_the_cluster_has_in_part_ends_no_log(mock, clusters):
 def test_records_at_the_offsets_of_lost_ones_do_not_count_as_copied(bucket, clusters):
     cluster = start_with_single_replica(clusters(3, bucket.url, COPIES))
     cluster.fill("lost", range(10))
-    wait_for_copy(cluster, lost=10)
+    wait_for_restore_point(cluster)
 
     lose_single_replica(cluster)
     cluster.fill("lost", range(100, 105))
