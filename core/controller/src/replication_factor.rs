@@ -91,12 +91,13 @@ pub(crate) fn extend_after_cordon(
     records: &[MetadataRecord],
 ) {
     let is_cordon = |record: &MetadataRecord| matches!(record, MetadataRecord::ConfigSet { name, .. } if name == CORDONED_LOG_DIRS);
-    if controller.is_active() && records.iter().any(is_cordon) {
-        let reports = cordon_checks::own_reports(metadata);
-        if metadata.is_alone() && !reports.is_empty() {
-            decide(metadata, controller, step, reports);
-        }
+    if !records.iter().any(is_cordon) {
+        return;
+    }
 
+    if metadata.is_alone() {
+        decide(metadata, controller, step, cordon_checks::own_reports(metadata));
+    } else if controller.is_active() {
         extend_internal_topics(metadata, controller, step);
     }
 }

@@ -4,24 +4,30 @@
 use quipu_metadata::cache::delta::MetadataDelta;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::quorum::ElectionState;
-use quipu_protocol::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use quipu_protocol::record::Batch;
 use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::resource_type::BROKER;
 use quipu_step::interface::{Input, Note};
 use quipu_step::step_context::StepContext;
 use quipu_storage::ops::{RecoveredLog, StoreOp};
 
+use super::config_requests::{SET, alter, results};
 use super::{Rig, batch, recovered};
 use crate::broker::Broker;
 
 /// Starts a new broker on the same data directory.
 pub(super) fn restart(rig: Rig) -> Rig {
+    restart_as(rig, &[])
+}
+
+fn restart_as(rig: Rig, settings: &[(&str, &str)]) -> Rig {
     let found = |(log, batches): (&LogId, &Vec<Batch>)| RecoveredLog {
         known_at: rig.known.get(log).copied(),
         ..recovered(*log, batches)
     };
     let logs = rig.disk.iter().map(found).collect();
-    let mut next = Rig::over_kept(&[], logs, (Ok(rig.election.clone()), 42));
+    let mut next = Rig::over_kept(settings, logs, (Ok(rig.election.clone()), 42));
     (next.disk, next.election) = (rig.disk, rig.election);
     next
 }
@@ -49,6 +55,23 @@ fn topics_configs_and_records_survive_a_restart() {
     let epochs: Vec<LeaderEpoch> =
         rig.disk[&rig.log("t", 0)].iter().map(|b| b.header().leader_epoch).collect();
     assert_eq!(epochs, [LeaderEpoch(0), LeaderEpoch(1)]);
+}
+
+#[test]
+fn new_cordon_replaces_one_that_names_a_former_directory() {
+    let cordon = |rig: &mut Rig, dir| {
+        let response = rig.ask(alter(BROKER, "1", &[(SET, "cordoned.log.dirs", dir)]));
+        assert_eq!(results(response), [ErrorCode::NONE]);
+    };
+    let mut rig = Rig::new(&[("log.dirs", "/old")]);
+    cordon(&mut rig, "/old");
+
+    let mut rig = restart_as(rig, &[("log.dirs", "/new")]);
+    rig.wake();
+    assert!(!rig.broker.image().is_cordoned(BrokerId(1)));
+
+    cordon(&mut rig, "/new");
+    assert!(rig.broker.image().is_cordoned(BrokerId(1)));
 }
 
 #[test]
