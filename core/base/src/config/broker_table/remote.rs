@@ -41,10 +41,10 @@ pub(super) const TIERING: &[ConfigDef] = &[
         "If it is set, the records of all topics are copied to the bucket within this time, \
              for a restore.",
     ),
-    unset("quipu.remote.delete.delay.ms", Long).at_least(0).at_start().doc(
-        "How long deleted records stay in the bucket. The default is a day, or 0 in a bucket \
-             of an earlier release.",
-    ),
+    unset("quipu.remote.delete.delay.ms", Long)
+        .at_least(0)
+        .at_start()
+        .doc("How long deleted records stay in the bucket. A new bucket keeps them for a day."),
     def("quipu.remote.object.bytes", Int, "67108864")
         .valid(Valid::Between(1024, 1 << 30))
         .doc("The size of a full object. Uploads take the memory of two."),
