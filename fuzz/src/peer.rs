@@ -39,9 +39,9 @@ fn judge(frame: Bytes) {
     let Ok(message) = decode(frame) else { return };
     // The message may be printed in a log.
     let _ = format!("{message:?}");
-    let written = Bytes::from(encode(&message).expect("what was read can be written").concat());
+    let written = Bytes::from(encode(message).expect("what was read can be written").concat());
     let again = decode(written.slice(PREFIX_BYTES..)).expect("what was written can be read");
-    let settled = encode(&again).expect("what was read can be written").concat();
+    let settled = encode(again).expect("what was read can be written").concat();
     assert_eq!(
         settled, written,
         "a message says the same after it has been written and read again"
@@ -63,7 +63,7 @@ fn carry(bytes: &[u8]) {
     let batch = Batch::take(&mut Bytes::from(bytes)).expect("its header is right");
     let body = Body::Answer(QuorumAnswer::Records { batches: vec![batch], high: Offset(0) });
     let message = PeerMessage::Quorum(Message { correlation: 1, epoch: LeaderEpoch(1), body });
-    let frame = Bytes::from(encode(&message).expect("it is small enough").concat());
+    let frame = Bytes::from(encode(message).expect("it is small enough").concat());
     judge(frame.slice(PREFIX_BYTES..));
 }
 

@@ -185,7 +185,7 @@ fn peers() {
     for (name, body) in bodies {
         let message =
             PeerMessage::Quorum(Message { correlation: 300, epoch: LeaderEpoch(5), body });
-        let bytes = peer_frame::encode(&message).expect("it is small").concat();
+        let bytes = peer_frame::encode(message).expect("it is small").concat();
         write("peer", name, &[&[0], &bytes[peer_frame::PREFIX_BYTES..]].concat());
     }
     controllers();
@@ -225,7 +225,7 @@ fn controllers() {
         ("clock", PeerMessage::FromController(clock)),
     ];
     for (name, message) in others {
-        let bytes = peer_frame::encode(&message).expect("it is small").concat();
+        let bytes = peer_frame::encode(message).expect("it is small").concat();
         write("peer", name, &[&[0], &bytes[peer_frame::PREFIX_BYTES..]].concat());
     }
 }

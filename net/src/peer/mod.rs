@@ -117,10 +117,11 @@ impl Peers {
     /// are dropped. A message to a broker without a known address is dropped, and so is one that is
     /// too large for a frame.
     pub fn send(&self, to: BrokerId, message: PeerMessage) {
-        let dropped = match frame::encode(&message) {
+        let channel = message.channel();
+        let dropped = match frame::encode(message) {
             Ok(pieces) => self.shared.table().links.get(&to).map_or(1, |link| {
                 link.need();
-                link.channel(message.channel()).push(pieces, self.shared.clock.mono())
+                link.channel(channel).push(pieces, self.shared.clock.mono())
             }),
             Err(why) => {
                 tracing::warn!(broker = to.0, "a message to broker {to} was dropped: {why}");

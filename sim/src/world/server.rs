@@ -464,7 +464,7 @@ impl Server {
             | Effect::LogLevels(_)
             | Effect::OldestProtocol(_)
             | Effect::Voters(_) => {}
-            Effect::Send { to, message } => self.say(around, to, &message),
+            Effect::Send { to, message } => self.say(around, to, message),
             // Its links carry messages whatever the cluster's id is.
             Effect::Cluster(cluster) => process.greeting.cluster = Some(cluster),
             Effect::Identity { directory, incarnation, runs } => {

@@ -199,7 +199,7 @@ pub(crate) fn batch(offset: i64, value: &[u8]) -> Batch {
 
 /// Returns the encoded bytes of a message.
 pub(crate) fn bytes(message: &PeerMessage) -> Bytes {
-    frame::encode(message).unwrap().concat().into()
+    frame::encode(message.clone()).unwrap().concat().into()
 }
 
 /// A raw connection, on which a test sends every byte itself.

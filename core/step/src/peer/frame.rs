@@ -103,13 +103,13 @@ pub enum FrameError {
 ///
 /// # Errors
 /// The message is larger than the largest frame.
-pub fn encode(message: &PeerMessage) -> Result<Vec<Bytes>, FrameError> {
-    let lists = message.lists();
+pub fn encode(mut message: PeerMessage) -> Result<Vec<Bytes>, FrameError> {
+    let lists: Vec<Vec<Batch>> = message.lists().into_iter().map(std::mem::take).collect();
     let sizes: Vec<u64> =
         lists.iter().map(|list| list.iter().map(|b| b.size() as u64).sum()).collect();
-    let head = postcard::to_extend(&(&sizes, message), vec![0; PREFIX_BYTES + HEADER_LENGTH]);
+    let head = postcard::to_extend(&(&sizes, &message), vec![0; PREFIX_BYTES + HEADER_LENGTH]);
     let mut head =
-        head.and_then(|head| append_window(message, head)).expect("plain values always encode");
+        head.and_then(|head| append_window(&message, head)).expect("plain values always encode");
     let header = head.len() - PREFIX_BYTES - HEADER_LENGTH;
     let rest = (HEADER_LENGTH + header) as u64 + sizes.iter().sum::<u64>();
     if header > LARGEST_HEADER || rest > LARGEST_FRAME as u64 {
@@ -119,7 +119,7 @@ pub fn encode(message: &PeerMessage) -> Result<Vec<Bytes>, FrameError> {
     head[..PREFIX_BYTES].copy_from_slice(&(rest as u32).to_be_bytes());
     head[PREFIX_BYTES..PREFIX_BYTES + HEADER_LENGTH]
         .copy_from_slice(&(header as u32).to_be_bytes());
-    Ok(pieces(head, lists.into_iter().flatten()))
+    Ok(pieces(head, lists.iter().flatten()))
 }
 
 /// Appends the fields of an answer in a window. They follow the message in its header.
@@ -214,7 +214,7 @@ pub fn decode(mut frame: Bytes) -> Result<PeerMessage, FrameError> {
         return Err(FrameError::BytesAfterMessage(rest.len()));
     }
 
-    let mut lists = message.lists_mut();
+    let mut lists = message.lists();
     if lists.len() != sizes.len() {
         return Err(FrameError::ListCount { expected: lists.len(), found: sizes.len() });
     }

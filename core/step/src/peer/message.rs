@@ -35,8 +35,8 @@ pub const LARGEST_FORWARDED: usize = 24 << 20;
 const LARGEST_ON_CONTROL: usize = 4_000_000;
 
 /// A message from one broker to another. To add a variant, put it at the end, derive serde's traits
-/// for its contents, skip its lists of record batches (`#[serde(skip)]`), and return these lists in
-/// both functions below.
+/// for its contents, skip its lists of record batches (`#[serde(skip)]`), and return these lists
+/// from `lists`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum PeerMessage {
     /// A message of the metadata quorum.
@@ -406,56 +406,7 @@ impl PeerMessage {
 
     /// Returns the lists of record batches in the message, in the order in which they follow the
     /// header.
-    pub(super) fn lists(&self) -> Vec<&Vec<Batch>> {
-        match self {
-            PeerMessage::Quorum(message) => match &message.body {
-                Body::Answer(QuorumAnswer::Records { batches, .. }) => vec![batches],
-                Body::Answer(
-                    QuorumAnswer::Vote { .. }
-                    | QuorumAnswer::Diverging(_)
-                    | QuorumAnswer::Refused { .. }
-                    | QuorumAnswer::Heard
-                    | QuorumAnswer::Snapshot(_)
-                    | QuorumAnswer::Piece(_),
-                )
-                | Body::Question(_)
-                | Body::Flushed(_) => Vec::new(),
-            },
-            PeerMessage::ReplicaAnswer(answer)
-            | PeerMessage::AnswerWithProducers { answer, .. } => {
-                let lists =
-                    answer.partitions.iter().filter_map(|(_, partition)| match &partition.news {
-                        FetchResult::Records { records, .. } => Some(&records.batches),
-                        FetchResult::Diverging(_)
-                        | FetchResult::Restart(_)
-                        | FetchResult::Refused(_) => None,
-                    });
-
-                lists.collect()
-            }
-            PeerMessage::DeadLetters { records, .. } => vec![&records.batches],
-            PeerMessage::ToController(_)
-            | PeerMessage::FromController(_)
-            | PeerMessage::DeadLettersWait { .. }
-            | PeerMessage::ReplicaFetch(_)
-            | PeerMessage::ReplicaFlushed(_)
-            | PeerMessage::Forward { .. }
-            | PeerMessage::Forwarded { .. }
-            | PeerMessage::LeaderAddress { .. }
-            | PeerMessage::OlderCopy { .. }
-            | PeerMessage::ForwardFor { .. }
-            | PeerMessage::ForwardForRenamed { .. }
-            | PeerMessage::ShareState { .. }
-            | PeerMessage::Request { .. }
-            | PeerMessage::LinkedMarkers { .. }
-            | PeerMessage::DetailedMarkers { .. }
-            | PeerMessage::Recovery(_)
-            | PeerMessage::Response { .. } => Vec::new(),
-        }
-    }
-
-    /// Returns the same lists, so that they can be filled.
-    pub(super) fn lists_mut(&mut self) -> Vec<&mut Vec<Batch>> {
+    pub(super) fn lists(&mut self) -> Vec<&mut Vec<Batch>> {
         match self {
             PeerMessage::Quorum(message) => match &mut message.body {
                 Body::Answer(QuorumAnswer::Records { batches, .. }) => vec![batches],

@@ -153,7 +153,7 @@ pub(super) fn shortened(letter: &mut Letter, most: usize) {
 
 /// Encodes and decodes a message, as a connection between brokers does.
 fn over_the_wire(message: &PeerMessage) -> PeerMessage {
-    let whole = frame::encode(message).expect("what a broker says has a frame").concat();
+    let whole = frame::encode(message.clone()).expect("what a broker says has a frame").concat();
     let frame = bytes::Bytes::from(whole).slice(frame::PREFIX_BYTES..);
     frame::decode(frame).expect("what was encoded is decoded")
 }

@@ -20,12 +20,13 @@ const ECHO: u64 = 8_000_000;
 
 impl Server {
     /// Sends a message to another broker.
-    pub(super) fn say(&mut self, around: &mut Around<'_>, to: BrokerId, message: &PeerMessage) {
+    pub(super) fn say(&mut self, around: &mut Around<'_>, to: BrokerId, message: PeerMessage) {
         let Some(process) = &mut self.process else { return };
         let to = usize::try_from(to.0 - 1).expect("a broker that there is");
         if !process.reaches(to) {
             return;
         }
+        let channel = message.channel();
         let pieces = frame::encode(message).expect("what a broker says has a frame");
         let frame = Bytes::from(pieces.concat()).slice(frame::PREFIX_BYTES..);
         self.meter.messages += 1;
@@ -33,7 +34,7 @@ impl Server {
 
         let name = process.next_conn();
         let mut road = Road { queue: around.queue, network: around.network, from: self.id, to };
-        process.streams.say(&mut road, message.channel(), frame, name);
+        process.streams.say(&mut road, channel, frame, name);
     }
 
     /// Returns the number of its streams to and from other brokers.

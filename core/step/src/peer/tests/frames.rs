@@ -48,7 +48,7 @@ fn the_length_before_a_frame_is_that_of_what_follows() {
 #[test]
 fn records_are_shared_when_a_frame_is_written_and_when_it_is_read() {
     let sent = batch(10, &[9; 5000]);
-    let pieces = encode(&records(vec![sent.clone()])).unwrap();
+    let pieces = encode(records(vec![sent.clone()])).unwrap();
     let body = sent.body();
     assert!(pieces.iter().any(|piece| lies_within(&body, piece)), "written without a copy");
     let frame = rest(&records(vec![sent.clone(), batch(11, b"two")]));
@@ -129,7 +129,7 @@ fn a_length_over_the_limit_is_refused_at_the_prefix() {
 #[test]
 fn a_message_too_large_for_a_frame_is_an_error_and_no_frame() {
     let large = batch(0, &vec![1; 43 << 20]);
-    assert!(encode(&records(vec![large.clone(), large.clone()])).is_ok());
-    let why = encode(&records(vec![large.clone(), large.clone(), large])).unwrap_err().to_string();
+    assert!(encode(records(vec![large.clone(), large.clone()])).is_ok());
+    let why = encode(records(vec![large.clone(), large.clone(), large])).unwrap_err().to_string();
     assert!(why.contains("too large"), "{why}");
 }

@@ -70,7 +70,7 @@ fn every_kind() -> Vec<(&'static str, PeerMessage)> {
 
 /// Returns the encoded message in one piece, with its length.
 fn joined(message: &PeerMessage) -> Vec<u8> {
-    encode(message).expect("it is small enough").concat()
+    encode(message.clone()).expect("it is small enough").concat()
 }
 
 /// Returns the encoded message without its length.
