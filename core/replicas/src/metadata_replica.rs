@@ -131,13 +131,21 @@ impl Replicas {
         self.lanes.store(step, StoreOp::SetAside { log: ID });
     }
 
-    /// Notes that the start has replayed the metadata log. `committed` is the end of its snapshot.
-    pub fn metadata_replayed(&mut self, metadata: &Metadata, committed: Offset) {
+    /// Notes that the start has replayed the metadata log.
+    pub fn metadata_replayed(&mut self, metadata: &Metadata, step: &mut StepContext) {
         let replica = self.metadata_replica_mut();
         replica.end_at_start = replica.log.end();
-        replica.log.raise_high(committed);
 
-        self.found.has_old_metadata = metadata.draft().level() < FeatureLevel::OLDEST;
+        // A snapshot contains only committed metadata. The log reaches its end, or has restarted there.
+        replica.log.raise_high(metadata.position().0);
+
+        let is_old = metadata.draft().level() < FeatureLevel::OLDEST && !self.found.logs.is_empty();
+        self.found.has_unreviewed_logs |= is_old;
+
+        // The level may rise, and the broker crash, before it has judged its logs.
+        if is_old && !metadata.is_alone() {
+            self.store_flag(step, StateFile::UnreviewedLogs, true);
+        }
     }
 
     /// Appends a decision of this broker, as the leader of the quorum in an epoch.

@@ -8,7 +8,9 @@ use quipu_metadata::cluster::log_comparison;
 use quipu_protocol::ids::{LeaderEpoch, LogDirId, LogId, Offset};
 use quipu_step::interface::Note;
 use quipu_step::step_context::StepContext;
-use quipu_storage::ops::{Crash, Recovered, RecoveredLog, SyncedEnd, TailKind, TruncatedTail};
+use quipu_storage::ops::{
+    Crash, Recovered, RecoveredLog, StateFile, SyncedEnd, TailKind, TruncatedTail,
+};
 
 use crate::cleanup::stray_logs;
 use crate::damage::scrubber;
@@ -27,9 +29,9 @@ pub struct FoundAtStart {
     pub(crate) high_watermarks: BTreeMap<LogId, Offset>,
     /// The damage that reads of an earlier run have met, until the logs are opened.
     unreadable: BTreeMap<LogId, String>,
-    /// Whether the metadata on disk was below the oldest feature level. A replication factor may then
-    /// have been lowered without a check of the replicas that stay.
-    pub(crate) has_old_metadata: bool,
+    /// Whether the logs date from metadata below the oldest feature level. A replication factor may
+    /// then have been lowered without a check of the replicas that stay.
+    pub(crate) has_unreviewed_logs: bool,
 
     /// The crash before this run, until no election depends on it any more.
     pub(crate) crash: Option<Crash>,
@@ -54,6 +56,7 @@ impl FoundAtStart {
             logs: std::mem::take(&mut found.logs).into_iter().map(|it| (it.log, it)).collect(),
             high_watermarks: std::mem::take(&mut found.marks),
             unreadable: std::mem::take(&mut found.unreadable),
+            has_unreviewed_logs: found.state_files.contains_key(&StateFile::UnreviewedLogs),
             crash: found.crash,
             intact_dirs,
             is_copy: found.is_copy,
@@ -157,6 +160,9 @@ impl Replicas {
         assert!(std::mem::take(&mut self.found.is_opening), "no partitions were opened");
 
         let strays = std::mem::take(&mut self.found.logs);
+        if strays.is_empty() && self.found.has_unreviewed_logs && !metadata.is_alone() {
+            self.store_flag(step, StateFile::UnreviewedLogs, false);
+        }
         for found in strays.values() {
             stray_logs::remove_stray_log(metadata, self, step, found);
         }

@@ -213,6 +213,8 @@ pub enum StateFile {
     ScrubPosition,
     /// It exists if `--recover-quorum` has had its turn, until a start without that flag.
     UsedRecoveryFlag,
+    /// It exists from a start on metadata below the oldest feature level, until a start finds no stray log.
+    UnreviewedLogs,
 }
 
 impl StoreOp {

@@ -269,9 +269,7 @@ fn replayed(
 
     metadata.enter(Phase::Starting);
     metadata.replayed_to(replicas.metadata_log().end());
-
-    // A snapshot contains only committed metadata. The log reaches its end, or has restarted there.
-    replicas.metadata_replayed(metadata, metadata.position().0);
+    replicas.metadata_replayed(metadata, step);
 
     // Other nodes may refuse the static keystore, and only they can tell how much of the log is
     // committed.

@@ -62,7 +62,9 @@ fn prove_unneeded(metadata: &Metadata, replicas: &Replicas, found: &RecoveredLog
 
     match contents.prove_reassigned(image, found.log) {
         // A broker that was away cannot tell a move from a lowered replication factor.
-        Ok(_) if last_epoch.is_some() && replicas.found.has_old_metadata => Err(Doubt::NotChecked),
+        Ok(_) if last_epoch.is_some() && replicas.found.has_unreviewed_logs => {
+            Err(Doubt::NotChecked)
+        }
         proof => proof,
     }
 }

@@ -13,8 +13,10 @@ use quipu_protocol::wire::messages::unregister_broker::UnregisterBrokerRequest;
 use quipu_step::interface::{Input, Note};
 use quipu_step::peer::handshake::{Me, PeerIdentity};
 use quipu_step::peer::message::PeerMessage;
+use quipu_storage::ops::StateFile;
 
 use super::Rig;
+use super::moving::moves;
 use super::samples::batch;
 use super::trio::Trio;
 
@@ -71,6 +73,39 @@ fn stopped_cluster_of_an_earlier_release_opens_whole() {
 }
 
 #[test]
+fn log_that_an_earlier_release_has_unassigned_is_set_aside_despite_a_crash() {
+    for (level, is_kept) in [(13, true), (14, false)] {
+        let mut trio = with_one_record();
+        let log = trio.rigs[0].log("t", 0);
+        trio.crash(2);
+        trio.run(20_000);
+        trio.rigs[0].send(moves("t", &[(0, Some(&[1, 2]))]));
+        trio.run(3_000);
+        kill_at(&mut trio, level);
+
+        // The third broker stores the raise, and crashes before it is ready.
+        trio.cut_off.insert(2);
+        (0..3).for_each(|at| trio.restart(at));
+        trio.run(30_000);
+        trio.crash(2);
+        let metadata = trio.rigs[0].disk[&LogId::METADATA].clone();
+        trio.rigs[2].disk.insert(LogId::METADATA, metadata);
+        assert!(raises(&trio.rigs[2]).contains(&14) && trio.rigs[2].disk.contains_key(&log));
+
+        trio.cut_off.clear();
+        trio.restart(2);
+        trio.run(30_000);
+        assert!(!trio.rigs[2].disk.contains_key(&log), "level {level}");
+        assert_eq!(trio.rigs[2].set_aside.contains(&log), is_kept, "level {level}");
+
+        trio.crash(2);
+        trio.restart(2);
+        trio.run(30_000);
+        assert!(!trio.rigs[2].state_files.contains_key(&StateFile::UnreviewedLogs));
+    }
+}
+
+#[test]
 fn elected_broker_does_not_raise_the_level_beside_an_older_release() {
     for is_before_1_0 in [false, true] {
         let mut trio = killed_at(13);
@@ -123,11 +158,21 @@ fn with_older_third_broker() -> Trio {
 
 /// Returns a cluster with one record, whose brokers were all killed at an earlier level.
 fn killed_at(level: u16) -> Trio {
+    let mut trio = with_one_record();
+    kill_at(&mut trio, level);
+    trio
+}
+
+fn with_one_record() -> Trio {
     let mut trio = Trio::new();
     trio.create_on("t", &[1, 2, 3]);
     trio.rigs[0].produce("t", 1, batch(&["a"]));
     trio.run(1_000);
+    trio
+}
 
+/// Kills all brokers, and gives their metadata this level.
+fn kill_at(trio: &mut Trio, level: u16) {
     for at in 0..3 {
         trio.crash(at);
         let rig = &mut trio.rigs[at];
@@ -140,7 +185,6 @@ fn killed_at(level: u16) -> Trio {
             rig.election = Some(election.encode().into());
         }
     }
-    trio
 }
 
 /// Returns the first batch of a cluster with another level in its first record.

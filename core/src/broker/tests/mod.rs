@@ -84,7 +84,8 @@ use quipu_step::interface::{Effect, Input, Note, Request};
 use quipu_step::peer::message::PeerMessage;
 use quipu_storage::compaction::progress::CleanerOrder;
 use quipu_storage::ops::{
-    BothSlotsDamaged, Identity, LogFailure, Lookup, Recovered, RecoveredLog, StoreOp, Stored,
+    BothSlotsDamaged, Identity, LogFailure, Lookup, Recovered, RecoveredLog, StateFile, StoreOp,
+    Stored,
 };
 use samples::{batch, idempotent, io_error};
 
@@ -102,6 +103,9 @@ struct Rig {
     disk: BTreeMap<LogId, Vec<Batch>>,
     /// The end of the metadata when each log was created, where the disk stores that.
     known: BTreeMap<LogId, (Offset, LeaderEpoch)>,
+    /// The logs that were set aside.
+    set_aside: Vec<LogId>,
+    state_files: BTreeMap<StateFile, Bytes>,
     /// The stored election state.
     election: Option<Bytes>,
     /// The newest snapshot of the metadata.
@@ -167,15 +171,16 @@ impl Rig {
         kept: (Result<Option<Bytes>, BothSlotsDamaged>, u64),
     ) -> Rig {
         let id = settings.iter().find(|(name, _)| *name == "node.id").map_or("1", |(_, id)| id);
-        Rig::in_directory(settings, logs, kept, [id.parse().unwrap(); 16])
+        Rig::in_directory(settings, logs, kept, [id.parse().unwrap(); 16], BTreeMap::new())
     }
 
-    /// The same in a data directory with this id.
+    /// The same in a data directory with this id and these state files.
     fn in_directory(
         settings: &[(&str, &str)],
         logs: Vec<RecoveredLog>,
         (election, seed): (Result<Option<Bytes>, BothSlotsDamaged>, u64),
         directory_id: [u8; 16],
+        state_files: BTreeMap<StateFile, Bytes>,
     ) -> Rig {
         let mut set = Settings::new();
         set.set("quipu.producer.ids.from.zero", "true").unwrap();
@@ -188,7 +193,7 @@ impl Rig {
         let found = Recovered {
             is_copy: false,
             set_aside: Default::default(),
-            state_files: Default::default(),
+            state_files: state_files.clone(),
             log_dirs: None,
             identity,
             run: 0,
@@ -211,6 +216,8 @@ impl Rig {
             done: WriteSequence(0),
             disk: BTreeMap::new(),
             known: BTreeMap::new(),
+            set_aside: Vec::new(),
+            state_files,
             election: None,
             snapshot: None,
             metadata_start: Offset(0),
@@ -321,7 +328,13 @@ impl Rig {
                 StoreOp::Snapshot { at, epoch, bytes, .. } => {
                     self.snapshot = Some((at, epoch, bytes))
                 }
-                StoreOp::Remove { log } | StoreOp::SetAside { log } => drop(self.disk.remove(&log)),
+                StoreOp::Remove { log } => drop(self.disk.remove(&log)),
+                StoreOp::SetAside { log } => {
+                    self.disk.remove(&log);
+                    self.set_aside.push(log);
+                }
+                StoreOp::Remember(file, Some(bytes)) => drop(self.state_files.insert(file, bytes)),
+                StoreOp::Remember(file, None) => drop(self.state_files.remove(&file)),
                 StoreOp::Election { state } => self.election = Some(state),
                 _ => {}
             }

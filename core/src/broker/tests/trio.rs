@@ -71,6 +71,7 @@ fn start(
         .as_ref()
         .map_or(new, |rig| rig.broker.router.membership.lifecycle().identity().directory_id);
     let starts = before.as_ref().map_or_else(Default::default, |rig| rig.starts.clone());
+    let files = before.as_ref().map_or_else(Default::default, |rig| rig.state_files.clone());
     let (disk, election, snapshot, metadata_start) = before.map_or_else(Default::default, |rig| {
         (rig.disk, rig.election, rig.snapshot, rig.metadata_start)
     });
@@ -92,7 +93,7 @@ fn start(
     let mut settings =
         vec![("node.id", id.as_str()), ("quipu.voters", &all), ("quipu.peer.listen", &own)];
     settings.extend(more.iter().map(|(name, value)| (*name, value.as_str())));
-    let mut rig = Rig::in_directory(&settings, logs, (Ok(election.clone()), run), directory);
+    let mut rig = Rig::in_directory(&settings, logs, (Ok(election.clone()), run), directory, files);
     rig.addresses = (1..=voters).map(|id| (BrokerId(id as i32), address(id))).collect();
     (rig.disk, rig.election) = (disk, election);
     (rig.trimmed, rig.starts) = (starts.clone(), starts);
@@ -101,7 +102,7 @@ fn start(
 }
 
 /// Encodes and decodes a message, as the network does.
-fn over_the_wire(message: &PeerMessage) -> PeerMessage {
+fn over_the_wire(message: PeerMessage) -> PeerMessage {
     let whole = frame::encode(message).expect("it has a frame").concat();
     frame::decode(bytes::Bytes::from(whole).slice(frame::PREFIX_BYTES..)).expect("it reads back")
 }
@@ -215,7 +216,7 @@ impl Trio {
                     self.greeted.insert((to, at));
                     let from = BrokerId(at as i32 + 1);
                     self.rigs[to].now.mono = self.now;
-                    self.rigs[to].step(Input::Peer { from, message: over_the_wire(&message) });
+                    self.rigs[to].step(Input::Peer { from, message: over_the_wire(message) });
                 }
             }
         }

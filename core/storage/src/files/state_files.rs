@@ -17,6 +17,7 @@ fn name(file: StateFile) -> &'static str {
     match file {
         StateFile::ScrubPosition => "scrub-position",
         StateFile::UsedRecoveryFlag => "recover-quorum-used",
+        StateFile::UnreviewedLogs => "logs-unreviewed",
     }
 }
 
@@ -31,7 +32,9 @@ pub(crate) fn save<D: Disk>(disk: &D, file: StateFile, contents: Option<&[u8]>) 
         StateFile::ScrubPosition => {
             checksummed_file::replace(disk, name(file), sealed, Durability::Unsynced)
         }
-        StateFile::UsedRecoveryFlag => checksummed_file::replace_durably(disk, name(file), sealed),
+        StateFile::UsedRecoveryFlag | StateFile::UnreviewedLogs => {
+            checksummed_file::replace_durably(disk, name(file), sealed)
+        }
     };
     if saved.as_ref().is_err_and(DiskError::is_shortage) { Ok(()) } else { saved }
 }
@@ -40,7 +43,7 @@ pub(crate) fn save<D: Disk>(disk: &D, file: StateFile, contents: Option<&[u8]>) 
 pub(crate) fn load<D: Disk>(disk: &D) -> DiskResult<BTreeMap<StateFile, Bytes>> {
     let mut found = BTreeMap::new();
 
-    for file in [StateFile::ScrubPosition, StateFile::UsedRecoveryFlag] {
+    for file in [StateFile::ScrubPosition, StateFile::UsedRecoveryFlag, StateFile::UnreviewedLogs] {
         let contents = checksummed_file::read_sealed(disk, name(file), VERSION)?;
         found.extend(contents.map(|contents| (file, contents)));
     }
