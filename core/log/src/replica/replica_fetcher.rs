@@ -223,9 +223,13 @@ impl ReplicaFetcher {
         from: BrokerId,
         answer: ReplicaAnswer<R>,
     ) -> Vec<(LogId, PartitionAnswer<R>)> {
-        if from != self.leader || answer.incarnation != self.incarnation || !self.awaits(&answer) {
+        let Some(answers) = &mut self.answers else { return Vec::new() };
+        let is_awaited = (answers.first_fetch..=self.last).contains(&answer.correlation)
+            && (answer.resync || answer.number > Some(answers.taken));
+        if from != self.leader || answer.incarnation != self.incarnation || !is_awaited {
             return Vec::new();
         }
+
         if answer.resync {
             // The leader does not know this run of the broker yet. Another fetch would be rejected
             // too until the leader has newer metadata, so this waits for the backoff.
@@ -235,13 +239,11 @@ impl ReplicaFetcher {
             return Vec::new();
         }
 
-        if let Some(answers) = &mut self.answers {
-            answers.taken += 1;
-            if answer.number != Some(answers.taken) {
-                // An answer is lost, and the leader believes that this broker has received it.
-                self.start_over();
-                return Vec::new();
-            }
+        answers.taken += 1;
+        if answer.number != Some(answers.taken) {
+            // An answer is lost, and the leader believes that this broker has received it.
+            self.start_over();
+            return Vec::new();
         }
 
         self.under_way = None;
@@ -251,14 +253,6 @@ impl ReplicaFetcher {
         self.changed.extend(ours.iter().map(|(log, _)| *log));
         self.unreported.extend(ours.iter().map(|(log, _)| *log));
         ours
-    }
-
-    /// Returns whether an answer belongs to the current fetches, and was not taken before.
-    fn awaits<R>(&self, answer: &ReplicaAnswer<R>) -> bool {
-        self.answers.is_some_and(|answers| {
-            (answers.first_fetch..=self.last).contains(&answer.correlation)
-                && (answer.resync || answer.number > Some(answers.taken))
-        })
     }
 
     /// Returns the flushed offsets and durable log starts that the leader does not know yet, to

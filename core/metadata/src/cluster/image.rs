@@ -22,8 +22,6 @@ use crate::cluster::registered_broker::{DirectoryId, Holder, Registration, lacks
 use crate::cluster::remote::catalog::RemoteCatalog;
 use crate::cluster::safeguards::Safeguards;
 
-// A log may begin at any level, and every release must derive the same image from it. So a rule
-// applies only to the records after its level was reached.
 /// The level from which on the image has the runs of brokers and the holders of partitions.
 const RUNS_LEVEL: FeatureLevel = FeatureLevel(2);
 /// The level from which on deleted topics and changed partitions are noted in the [`Safeguards`].

@@ -74,8 +74,7 @@ pub struct Snapshot {
     pub progress: Progress,
 }
 
-/// A snapshot with records that wait for a dead-letter topic, as brokers send it
-/// of their protocol.
+/// A snapshot with records that wait for a dead-letter topic, as brokers send it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchivingSnapshot {
     snapshot: Snapshot,

@@ -1,5 +1,5 @@
 //! The cluster's standing in its store: whether it may write, its newest manifest, and what the store
-//! lacks. All of this needs feature level 14.
+//! lacks.
 //!
 //! Each manifest is announced in the metadata before it is stored, and only after its writer has seen no
 //! later one in the store. So a manifest that was never announced proves that the metadata has gone back
