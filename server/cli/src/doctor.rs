@@ -14,7 +14,6 @@ use quipu_admin::error::AdminError;
 use quipu_admin::health;
 use quipu_admin::production::{self, Finding, Level, Remedy};
 use quipu_base::health::code::Code;
-use quipu_base::health::finding::UNREACHABLE;
 use quipu_base::health::verdict::Health;
 use quipu_base::text::{counted, host_and_port};
 use quipu_client::{Address, ClientSettings, Target};
@@ -236,7 +235,7 @@ impl Examination {
             self.note(Status::Good, "controller", format!("the controller is broker {id}"));
         }
 
-        if health.findings.iter().all(|finding| finding.kind != "no_leader") {
+        if health.findings.iter().all(|finding| finding.code != Code::NoLeader) {
             let text = format!(
                 "all partitions of {} have a leader",
                 counted(metadata.topics.len(), "topic")
@@ -245,10 +244,10 @@ impl Examination {
         }
 
         // Skips unreachable brokers: the check of their address below says more.
-        for finding in health.findings.iter().filter(|finding| finding.kind != UNREACHABLE) {
+        for finding in health.findings.iter().filter(|it| it.code != Code::BrokerUnreachable) {
             self.note(
                 if finding.bad { Status::Bad } else { Status::Warning },
-                finding.kind,
+                finding.code.name(),
                 finding.text.clone(),
             );
 

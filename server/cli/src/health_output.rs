@@ -50,7 +50,7 @@ pub(crate) fn json(health: &Health) -> Value {
 
 fn finding(found: &Finding) -> Value {
     json!({
-        "kind": found.kind,
+        "kind": found.code.name(),
         "severity": if found.bad { found.code.severity().name() } else { "note" },
         "partitions": partitions_json(&found.partitions),
         "nodes": found.nodes,

@@ -11,9 +11,6 @@ use crate::health::code::{Code, Severity};
 /// The config for the number of in-sync replicas that a write with acks=all requires.
 pub const MIN_INSYNC: &str = "min.insync.replicas";
 
-/// The kind of a finding about a broker that is not fenced, but that clients cannot reach.
-pub const UNREACHABLE: &str = Code::BrokerUnreachable.name();
-
 /// A problem, or a note worth knowing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
@@ -21,8 +18,6 @@ pub struct Finding {
     pub bad: bool,
     /// Its code.
     pub code: Code,
-    /// The name of the code.
-    pub kind: &'static str,
     /// True if it follows from the last finding before it that is no effect.
     pub is_effect: bool,
     /// The affected partitions.
@@ -54,7 +49,6 @@ pub fn finding(code: Code, nodes: Vec<i32>, text: impl Into<String>) -> Finding 
     Finding {
         bad: code.severity() != Severity::Note,
         code,
-        kind: code.name(),
         is_effect: false,
         partitions: Vec::new(),
         nodes,

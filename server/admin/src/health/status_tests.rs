@@ -12,7 +12,7 @@ fn found(each: [BrokerStatus; 3]) -> Vec<(&'static str, Vec<i32>)> {
     view.reports = (1..).zip(each.map(reporting)).collect();
     let health = Health::of(&view.observations(), &Default::default(), &Default::default());
 
-    health.findings.into_iter().map(|finding| (finding.kind, finding.nodes)).collect()
+    health.findings.into_iter().map(|finding| (finding.code.name(), finding.nodes)).collect()
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_base::health::finding::UNREACHABLE;
 use quipu_base::health::observations::{BrokerView, QuorumView};
 use quipu_base::health::problem::Problem;
 use quipu_base::health::status::BrokerStatus;
@@ -105,7 +104,7 @@ fn requiring(topic: &str, min_insync: i32) -> Expectations {
 }
 
 fn kinds(health: &Health) -> Vec<(&'static str, bool, Vec<i32>)> {
-    health.findings.iter().map(|f| (f.kind, f.bad, f.nodes.clone())).collect()
+    health.findings.iter().map(|f| (f.code.name(), f.bad, f.nodes.clone())).collect()
 }
 
 #[test]
@@ -148,7 +147,7 @@ fn offsets_topic_needs_a_running_broker_that_stays() {
         let view = ClusterView { reports: [(1, report)].into(), ..view(well().quorum, fenced) };
         let health = found(&view, partition(1, &[1], &[1]), 1);
 
-        health.findings.iter().any(|finding| finding.kind == "too_few_brokers")
+        health.findings.iter().any(|finding| finding.code.name() == "too_few_brokers")
     };
 
     assert!(waits(&[2, 3], &[1]));
@@ -163,7 +162,7 @@ fn offsets_topic_needs_a_broker_without_a_cordon() {
         let reports = cordoned.iter().map(|id| (*id, report.clone())).collect();
         let health = found(&ClusterView { reports, ..well() }, partition(1, &[1], &[1]), 1);
 
-        health.findings.iter().any(|finding| finding.kind == "too_few_brokers")
+        health.findings.iter().any(|finding| finding.code.name() == "too_few_brokers")
     };
 
     assert!(waits(&[1, 2, 3]));
@@ -227,7 +226,7 @@ fn internal_topic_needs_no_more_replicas_than_there_are_brokers() {
         let metadata = MetadataResponse { topics: vec![topic], brokers, ..Default::default() };
 
         let health = Health::of(&view.observations(), &metadata, &requiring(name, 2));
-        health.findings.iter().any(|finding| finding.kind == "under_min_isr")
+        health.findings.iter().any(|finding| finding.code.name() == "under_min_isr")
     };
 
     let mut view = well();
@@ -381,7 +380,7 @@ fn lost_quorum_names_the_voters_to_start() {
     );
     assert!(texts[3].contains("its leader, broker 2, does not answer"), "{}", texts[3]);
     let led = found(&silent(none(), &[2, 3], &[]), partition(1, &[1, 2, 3], &[2, 1, 3]), 2);
-    assert_eq!(led.findings.last().unwrap().kind, "under_min_isr");
+    assert_eq!(led.findings.last().unwrap().code.name(), "under_min_isr");
 }
 
 #[test]
@@ -400,7 +399,7 @@ fn lost_quorum_does_not_ask_for_a_removed_voter() {
 fn broker_that_only_clients_cannot_reach_may_be_advertised_wrongly() {
     let well = || well().quorum;
     for (fenced, kind, words) in [
-        (&[][..], UNREACHABLE, "advertised.listeners"),
+        (&[][..], "broker_unreachable", "advertised.listeners"),
         (&[3], "broker_missing", "broker 3 (host-3:9092) is down: connection refused. Start it"),
     ] {
         let health = found(&silent(well(), &[3], fenced), partition(1, &[1, 3], &[1, 3]), 1);
@@ -444,8 +443,11 @@ fn dead_broker_is_one_problem_and_clients_go_on() {
     let health = found(&view, partition(1, &[1, 2, 3], &[1, 2]), 2);
 
     let (cause, effects) = health.causes().next().expect("a problem");
-    let effects: Vec<&str> = effects.iter().map(|it| it.kind).collect();
-    assert_eq!((cause.kind, effects), ("broker_missing", vec!["voter_silent", "under_replicated"]));
+    let effects: Vec<&str> = effects.iter().map(|it| it.code.name()).collect();
+    assert_eq!(
+        (cause.code.name(), effects),
+        ("broker_missing", vec!["voter_silent", "under_replicated"])
+    );
 
     assert!(health.verdict.starts_with("unhealthy: 1 problem;"), "{}", health.verdict);
     assert_eq!(health.service.map(|it| (it.unreadable, it.unwritable)), Some((0, 0)));
@@ -466,7 +468,7 @@ fn failing_bucket_is_named_beside_the_readable_partitions() {
 #[test]
 fn replica_that_lags_for_no_known_cause_stays_a_problem() {
     let health = found(&view(well().quorum, &[3]), partition(1, &[1, 2, 3], &[1]), 2);
-    let causes: Vec<&str> = health.causes().map(|(cause, _)| cause.kind).collect();
+    let causes: Vec<&str> = health.causes().map(|(cause, _)| cause.code.name()).collect();
 
     assert_eq!(causes, ["broker_missing", "under_min_isr"]);
     assert_eq!(health.service.map(|it| (it.unreadable, it.unwritable)), Some((0, 1)));
@@ -481,6 +483,6 @@ fn full_disk_explains_failing_logs_and_missing_replicas() {
     let health = found(&view, partition(1, &[1, 2, 3], &[1, 2]), 2);
 
     let causes: Vec<_> =
-        health.causes().map(|(cause, effects)| (cause.kind, effects.len())).collect();
+        health.causes().map(|(cause, effects)| (cause.code.name(), effects.len())).collect();
     assert_eq!(causes, [("disk_full", 2)]);
 }
