@@ -1,6 +1,6 @@
 //! Reads lines as editors and spreadsheets save them. The bytes stay unchanged, except for a
-//! byte-order mark: it is removed, and if it stands for UTF-16, as PowerShell writes it, the whole
-//! input is converted to UTF-8.
+//! byte-order mark: it is removed, and if it stands for UTF-16, as PowerShell writes it, the input
+//! is converted to UTF-8.
 
 use std::io::{self, BufRead, Cursor, Read};
 
@@ -50,8 +50,8 @@ impl Lines {
                 // Records need not be text, so the bytes after this mark are not decoded.
                 Some((encoding, length)) if encoding == UTF_8 => drop(line.drain(..length)),
                 Some(_) => {
-                    self.input.read_to_end(&mut line)?;
-                    self.input = Box::new(Cursor::new(quipu_text::decode(&line)?));
+                    let rest = std::mem::replace(&mut self.input, Box::new(io::empty()));
+                    self.input = Box::new(quipu_text::decoded(Cursor::new(line).chain(rest)));
                     return self.next();
                 }
                 None => {}
@@ -127,6 +127,22 @@ mod tests {
             assert_eq!(lines(bytes).unwrap(), expected, "{bytes:?}");
         }
         assert_eq!(lines("\u{feff}".as_bytes()).unwrap(), Vec::<Vec<u8>>::new());
+    }
+
+    #[test]
+    fn endless_utf_16_is_read_as_it_arrives() {
+        let input = Cursor::new(b"\xff\xfea\0\n\0").chain(io::BufReader::new(io::repeat(b'b')));
+
+        assert_eq!(Lines::new(Box::new(input), 100).next_many().unwrap(), ["a"]);
+    }
+
+    #[test]
+    fn lines_before_invalid_utf_16_are_returned_first() {
+        let input = Cursor::new(b"\xff\xfea\0\n\0b\0\n\0\0\xdc\n\0");
+        let mut lines = Lines::new(Box::new(input), 100);
+
+        assert_eq!([lines.next_many().unwrap(), lines.next_many().unwrap()], [["a"], ["b"]]);
+        assert!(lines.next_many().unwrap_err().to_string().starts_with("line 3 is not UTF-16LE"));
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! Decodes the files and bodies that users provide. A byte-order mark selects UTF-8 or UTF-16, and
 //! is no part of the text.
 
-use std::io::{self, ErrorKind};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use std::path::Path;
 
 use encoding_rs::mem::decode_latin1;
-use encoding_rs::{DecoderResult, Encoding, UTF_8};
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 
 /// Returns the text of a file, as [`decode`] does.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
@@ -39,9 +39,51 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
         return Ok(text);
     }
 
-    let line = with_line_feeds(&text).matches('\n').count() + 1;
+    Err(invalid(&decoder, with_line_feeds(&text).matches('\n').count() + 1))
+}
+
+/// Decodes a stream as it arrives, like [`decode`]. The text before an error is delivered first.
+pub fn decoded(input: impl BufRead) -> impl BufRead {
+    BufReader::new(Decoded { input, decoder: UTF_8.new_decoder(), line: 1, is_valid: None })
+}
+
+struct Decoded<R> {
+    input: R,
+    decoder: Decoder,
+    line: usize,
+    /// The verdict, once the input has ended or has had invalid bytes.
+    is_valid: Option<bool>,
+}
+
+impl<R: BufRead> Read for Decoded<R> {
+    /// `text` must have room for a character.
+    fn read(&mut self, text: &mut [u8]) -> io::Result<usize> {
+        while self.is_valid.is_none() {
+            let bytes = self.input.fill_buf()?;
+            let is_last = bytes.is_empty();
+            let (result, read, written) =
+                self.decoder.decode_to_utf8_without_replacement(bytes, text, is_last);
+
+            self.input.consume(read);
+            self.line += text[..written].iter().filter(|byte| **byte == b'\n').count();
+            self.is_valid = match result {
+                DecoderResult::Malformed(..) => Some(false),
+                DecoderResult::InputEmpty => is_last.then_some(true),
+                DecoderResult::OutputFull => None,
+            };
+            if written > 0 {
+                return Ok(written);
+            }
+        }
+
+        if self.is_valid == Some(true) { Ok(0) } else { Err(invalid(&self.decoder, self.line)) }
+    }
+}
+
+fn invalid(decoder: &Decoder, line: usize) -> io::Error {
     let why = format!("line {line} is not {}; save it as UTF-8", decoder.encoding().name());
-    Err(io::Error::new(ErrorKind::InvalidData, why))
+
+    io::Error::new(ErrorKind::InvalidData, why)
 }
 
 #[cfg(test)]
