@@ -20,7 +20,8 @@ pub(crate) fn padded(
     let width = |(i, (head, width)): (usize, &(&str, Width))| match *width {
         Width::Fixed(width) => width,
         Width::AtLeast(least) => {
-            rows.iter().map(|row| row[i].chars().count()).fold(least.max(head.len()), usize::max)
+            let cells = rows.iter().filter_map(|row| row.get(i));
+            cells.map(|cell| cell.chars().count()).fold(least.max(head.len()), usize::max)
         }
     };
 
