@@ -32,6 +32,7 @@ pub type Outcome = (i8, String, Result<(), ApiError>);
 /// Returns the resources of a request, in its order. Requests of other APIs have none.
 pub fn resources(api: &Api) -> Vec<AlteredResource<'_>> {
     let mut all = Vec::new();
+    let mut add = |kind, name, configs| all.push(AlteredResource { kind, name, configs });
 
     if let Api::AlterConfigs(request) = api {
         for resource in &request.resources {
@@ -40,12 +41,7 @@ pub fn resources(api: &Api) -> Vec<AlteredResource<'_>> {
                 op: Ok(AlterOp::Set),
                 value: config.value.as_deref(),
             });
-            let name = &resource.resource_name;
-            all.push(AlteredResource {
-                kind: resource.resource_type,
-                name,
-                configs: configs.collect(),
-            });
+            add(resource.resource_type, resource.resource_name.as_str(), configs.collect());
         }
     } else if let Api::IncrementalAlterConfigs(request) = api {
         for resource in &request.resources {
@@ -54,12 +50,7 @@ pub fn resources(api: &Api) -> Vec<AlteredResource<'_>> {
                 op: AlterOp::from_code(config.config_operation).ok_or(config.config_operation),
                 value: config.value.as_deref(),
             });
-            let name = &resource.resource_name;
-            all.push(AlteredResource {
-                kind: resource.resource_type,
-                name,
-                configs: configs.collect(),
-            });
+            add(resource.resource_type, resource.resource_name.as_str(), configs.collect());
         }
     }
     all
