@@ -1,6 +1,5 @@
 //! The plan of `quipu serve`: all settings, read and checked against each other.
 
-mod console;
 mod container;
 mod effect;
 pub(crate) mod error;
@@ -12,7 +11,7 @@ mod log_dirs;
 mod lone_broker;
 mod peers;
 mod protection;
-mod registry;
+mod web_services;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -34,6 +33,7 @@ use crate::endpoint::{Endpoint, is_bare};
 use crate::initial_users;
 use crate::registry::plan::RegistryPlan;
 use crate::voter_search::VoterSearch;
+use crate::{console, registry};
 pub(crate) use log_dirs::data_dir;
 use protection::Protection;
 
@@ -123,17 +123,18 @@ impl Draft {
         let mut protection = protect(&settings, &layers, &kafkas, java, http, is_alone)?;
         let mut without_effect = effect::without_effect(&settings, &layers, is_alone);
 
-        let console = console::plan(&settings, &layers, &mut protection)?;
+        let console = web_services::plan_console(&settings, &layers, &mut protection)?;
         if console.is_none() {
             if args.console_flags.read_only {
                 return Err(vec![ConsoleError::ReadOnlyWithoutConsole.into()]);
             }
-            without_effect.extend(console::unused_settings(&settings));
+            without_effect.extend(web_services::unused_settings(&settings, console::names::PREFIX));
         }
 
-        let registry = registry::plan(&settings, &layers, &mut protection)?;
+        let registry = web_services::plan_registry(&settings, &layers, &mut protection)?;
         if registry.is_none() {
-            without_effect.extend(registry::unused_settings(&settings));
+            without_effect
+                .extend(web_services::unused_settings(&settings, registry::names::PREFIX));
         }
 
         without_effect.retain(|name| !protection.acts_on(name));
