@@ -46,7 +46,6 @@ struct State {
     /// Whether the dialer is writing the messages that it has taken.
     is_writing: bool,
     last_error: Option<String>,
-    dropped: u64,
 }
 
 /// The status of the link to one other broker.
@@ -60,8 +59,6 @@ pub struct LinkStatus {
     pub waiting: usize,
     /// The bytes of the queued messages.
     pub waiting_bytes: usize,
-    /// Messages dropped because the queue was full or they had waited for too long.
-    pub dropped: u64,
 }
 
 impl Link {
@@ -121,15 +118,13 @@ impl Link {
             last_error: control.last_error.or(records.last_error),
             waiting: control.waiting + records.waiting,
             waiting_bytes: control.waiting_bytes + records.waiting_bytes,
-            dropped: control.dropped + records.dropped,
         }
     }
 }
 
 impl Outgoing {
     fn new(queue: Queue) -> Outgoing {
-        let state =
-            State { queue, answered_by: None, is_writing: false, last_error: None, dropped: 0 };
+        let state = State { queue, answered_by: None, is_writing: false, last_error: None };
         Outgoing { state: Mutex::new(state), queued: Notify::new() }
     }
 
@@ -139,10 +134,7 @@ impl Outgoing {
 
     /// Queues a message. Returns how many of the oldest messages were dropped for it.
     pub(super) fn push(&self, pieces: Vec<Bytes>, now: Instant) -> usize {
-        let mut state = self.state();
-        let dropped = state.queue.push(pieces, now);
-        state.dropped += dropped as u64;
-        drop(state);
+        let dropped = self.state().queue.push(pieces, now);
         self.queued.notify_one();
         dropped
     }
@@ -152,7 +144,6 @@ impl Outgoing {
         let mut state = self.state();
         let taken = state.queue.take(into, now);
         state.is_writing = taken.messages > 0;
-        state.dropped += taken.dropped as u64;
         taken
     }
 
@@ -197,7 +188,6 @@ impl Outgoing {
             last_error: state.last_error.clone(),
             waiting,
             waiting_bytes,
-            dropped: state.dropped,
         }
     }
 }

@@ -187,8 +187,7 @@ fn full_queue_drops_the_oldest_messages() {
     a.know(&[(b.id, mute.local_addr().unwrap())]);
     b.know(&[(a.id, a.address)]);
     (1..=500).for_each(|n| a.send(b.id, numbered(n)));
-    let status = a.link(b.id);
-    assert_eq!((status.waiting, status.dropped), (10, 490));
+    assert_eq!((a.link(b.id).waiting, a.counts().dropped), (10, 490));
     for n in 501..=600 {
         a.send(b.id, records(n, vec![batch(0, &[1; 30_000])]));
         assert!(a.link(b.id).waiting_bytes <= 100_000);

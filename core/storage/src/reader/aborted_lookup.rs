@@ -10,7 +10,6 @@ use crate::disk::Disk;
 use crate::error::ReadError;
 use crate::locks::read;
 use crate::reader::batches::{Reader, view_at};
-use crate::segment::index::Indexes;
 use crate::segment::log_state::{LogState, SegmentView};
 
 impl<D: Disk> Reader<D> {
@@ -39,8 +38,12 @@ impl<D: Disk> Reader<D> {
                     return Ok((first.key, None));
                 };
 
-                let (some, done) =
-                    self.with_whole_indexes(state, &view, |i| i.aborted(from, below))?;
+                // Unlike the search for a position, this cannot do without a part of the indexes.
+                let loaded = read(state).loaded(&view.key).map(|it| it.aborted(from, below));
+                let (some, done) = match loaded {
+                    Some(found) => found,
+                    None => self.shared.whole_indexes(&view)?.aborted(from, below),
+                };
                 Ok((view.key, Some((view.span.base, some, done))))
             })?;
             let Some((base, some, done)) = part else { break };
@@ -54,20 +57,6 @@ impl<D: Disk> Reader<D> {
 
         found.sort_unstable_by_key(|aborted: &AbortedTransaction| aborted.first_offset);
         Ok(found)
-    }
-
-    /// Runs `ask` on the indexes of a segment. Unlike the search for a position, it cannot do
-    /// without a part of them.
-    fn with_whole_indexes<T>(
-        &self,
-        state: &RwLock<LogState>,
-        view: &SegmentView,
-        ask: impl Fn(&Indexes) -> T,
-    ) -> Result<T, ReadError> {
-        if let Some(loaded) = read(state).loaded(&view.key) {
-            return Ok(ask(loaded));
-        }
-        Ok(ask(&*self.shared.whole_indexes(view)?))
     }
 }
 
