@@ -8,7 +8,7 @@ use crate::process::{cargo, command, root};
 /// A profile in which the server is built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Profile {
-    /// The build of `cargo test`, with overflow checks and debug assertions.
+    /// The build of `cargo test`, with overflow checks.
     Debug,
     /// The build of the README, which shares its compiled packages with the simulator.
     Release,
