@@ -23,7 +23,7 @@ const GRACE: Duration = Duration::from_secs(600);
 /// The time limit of a counted run. Only a hang may reach it, however busy the machine is.
 const COUNTED_LIMIT: Duration = Duration::from_secs(3600);
 
-/// The number of inputs that each target runs in about seven CPU seconds.
+/// The number of inputs that each target runs in a few CPU seconds.
 const RUNS: [(&str, u64); 14] = [
     ("batch", 200_000),
     ("bucket", 2_000),
