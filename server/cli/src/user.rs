@@ -1,7 +1,7 @@
 //! `quipu user`: the users of SASL/SCRAM. A password is read from standard input, and only its
 //! salted hash is sent.
 
-use std::io::stdin;
+use std::io::{self, BufRead, stdin};
 
 use clap::{Args, Subcommand};
 use quipu_admin::users::{self, UserCredential};
@@ -110,9 +110,9 @@ fn mechanism(name: &str) -> Result<Scram, ArgumentError> {
 
 /// Reads one line. A terminal does not show it.
 fn read_password() -> Result<String, CommandError> {
-    let read = || -> std::io::Result<String> {
+    let read = || -> io::Result<String> {
         let Ok(usual) = tcgetattr(stdin()) else {
-            return stdin().lines().next().unwrap_or(Ok(String::new()));
+            return first_line(stdin().lock());
         };
 
         let mut silent = usual.clone();
@@ -120,10 +120,21 @@ fn read_password() -> Result<String, CommandError> {
         tcsetattr(stdin(), OptionalActions::Now, &silent)?;
         eprint!("password: ");
 
-        let line = stdin().lines().next();
+        let line = first_line(stdin().lock());
         tcsetattr(stdin(), OptionalActions::Now, &usual)?;
-        line.unwrap_or(Ok(String::new()))
+        line
     };
 
     read().map_err(|cause| CommandError::ReadPassword { cause })
+}
+
+fn first_line(input: impl BufRead) -> io::Result<String> {
+    quipu_text::decoded(input).lines().next().unwrap_or(Ok(String::new()))
+}
+
+#[test]
+fn byte_order_mark_is_no_part_of_a_password() {
+    for input in [&b"pw"[..], b"\xef\xbb\xbfpw\r\n", b"\xff\xfep\0w\0\r\0\n\0"] {
+        assert_eq!(first_line(input).unwrap(), "pw", "{input:?}");
+    }
 }

@@ -16,9 +16,9 @@ const JCEKS: [u8; 4] = [0xce; 4];
 
 /// Reads a store in PEM, PKCS#12 or JKS. No error quotes a password or the contents.
 pub fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, KeystoreError> {
-    match str::from_utf8(bytes) {
+    match quipu_text::decode(bytes) {
         Ok(text) if text.trim().is_empty() => Err(KeystoreError::Empty),
-        Ok(text) => pem::read(text, passwords),
+        Ok(text) => pem::read(&text, passwords),
         Err(_) if bytes.starts_with(&jks::MAGIC) => jks::read(bytes, passwords),
         Err(_) if bytes.starts_with(&JCEKS) => Err(KeystoreError::Jceks),
         // Comments between the blocks may be in another encoding, as the names of authorities often
@@ -50,4 +50,13 @@ fn error_names_the_format_of_a_file() {
             "{text}"
         );
     }
+}
+
+#[test]
+fn pem_may_be_utf_16() {
+    let passwords = Passwords { setting: "a.password", store: None, key: None, max_iterations: 1 };
+    let text = "\u{feff}-----BEGIN CERTIFICATE-----\r\nAQID\r\n-----END CERTIFICATE-----\r\n";
+    let bytes: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+
+    assert_eq!(read(&bytes, passwords).unwrap().certificates, [vec![1, 2, 3].into()]);
 }
