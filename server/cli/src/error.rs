@@ -130,8 +130,8 @@ pub enum PositionError {
     #[error("is not TOPIC,PARTITION,WHERE: three cells between commas, semicolons or tabs")]
     WrongCells,
     #[error(
-        "is neither TOPIC,PARTITION,WHERE nor a header that names topic, partition and offset \
-         once each; remove titles, comments and a column of groups"
+        "is neither a position, such as orders,0,42, nor a header with the words topic, partition \
+         and offset once each; remove titles, comments, a line sep=; and a column of groups"
     )]
     WrongHeader,
     #[error("has '{text}' where a partition belongs")]
