@@ -14,7 +14,7 @@
 //! it with [`Log::marker`](super::Log::marker), and appends it like any other batch. Storage
 //! updates its index when it writes the batch, so there is no other operation to send.
 //!
-//! A fetch with `read_committed` reads up to [`Log::last_stable_offset`](super::Log::stable). If
+//! A fetch with `read_committed` reads up to the [last stable offset](super::Log::last_stable_offset). If
 //! its records are held in the tail, the machine adds the aborted transactions from
 //! [`Log::aborted`](super::Log::aborted). If they are on disk, the thread that reads them asks
 //! `Reader::aborted` for the same range.
