@@ -42,7 +42,8 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
     Err(invalid(&decoder, with_line_feeds(&text).matches('\n').count() + 1))
 }
 
-/// Decodes a stream as it arrives, like [`decode`]. The text before an error is delivered first.
+/// Decodes a stream as it arrives, to be read line by line; [`decode`] is for a whole text. The text
+/// before an error is delivered first.
 pub fn decoded(input: impl BufRead) -> impl BufRead {
     BufReader::new(Decoded { input, decoder: UTF_8.new_decoder(), line: 1, is_valid: None })
 }
@@ -56,8 +57,9 @@ struct Decoded<R> {
 }
 
 impl<R: BufRead> Read for Decoded<R> {
-    /// `text` must have room for a character.
     fn read(&mut self, text: &mut [u8]) -> io::Result<usize> {
+        assert!(text.len() >= 4, "the buffer must have room for a character");
+
         while self.is_valid.is_none() {
             let bytes = self.input.fill_buf()?;
             let is_last = bytes.is_empty();
