@@ -10,9 +10,9 @@
 //! - **Crash during an operation** ([`SimDisk::crash_after`]): the n-th operation that changes
 //!   something fails, and so do all after it. The n-th may be done in part: a sync of many files
 //!   and directories may have synced some of them.
-//! - **Failed sync** ([`SimDisk::fail_next_sync`]): the sync returns an error. Afterwards the pages
-//!   count as clean, though only some sectors and some directories reached the disk. The next sync
-//!   succeeds, and a power loss shows what was lost.
+//! - **Failed sync** ([`SimDisk::fail_next_sync`]): the sync returns an I/O error, or says that the
+//!   disk is full. Afterwards the pages count as clean, though only some sectors and some
+//!   directories reached the disk. The next sync succeeds, and a power loss shows what was lost.
 //! - **I/O error** ([`SimDisk::fail_after`]): one operation fails and changes nothing.
 //! - **Full disk** ([`SimDisk::set_room`]): a write that exceeds the room fails after any part of
 //!   it was written. Room may become available again.
@@ -49,8 +49,10 @@ mod work;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bytes::Bytes;
 use quipu_protocol::ids::LogId;
 use quipu_protocol::time::Timestamp;
+use quipu_storage::disk::Disk;
 
 use crate::rng::Rng;
 pub use durable_view::Loss;
@@ -111,6 +113,7 @@ impl SimDisk {
             room: None,
             reported_size: None,
             refuses_opens: false,
+            has_been_short: false,
             refused_ending: None,
             moved: BTreeMap::new(),
             betray_at: None,
@@ -180,7 +183,9 @@ impl SimDisk {
 
     /// Limits the total size of all files to this many bytes; `None` removes the limit.
     pub fn set_room(&self, bytes: Option<u64>) {
-        self.lock().room = bytes;
+        let mut world = self.lock();
+        world.room = bytes;
+        world.has_been_short |= bytes.is_some();
     }
 
     /// Returns the limit that [`SimDisk::set_room`] has set.
@@ -217,7 +222,14 @@ impl SimDisk {
     /// Sets whether opening a file fails, as it does when a process has reached its limit of open
     /// files.
     pub fn refuse_opens(&self, refuse: bool) {
-        self.lock().refuses_opens = refuse;
+        let mut world = self.lock();
+        world.refuses_opens = refuse;
+        world.has_been_short |= refuse;
+    }
+
+    /// Returns whether a fault has ever kept it from creating a file.
+    pub(crate) fn has_been_short(&self) -> bool {
+        self.lock().has_been_short
     }
 
     /// Lets renaming fail if the new name has this ending, as if its directory had no room.
@@ -264,6 +276,17 @@ impl SimDisk {
         let mut world = self.lock();
         let node = world.find(path).expect("the file to damage");
         world.files.get_mut(&node).expect("a file").flip(at, bit);
+    }
+
+    /// Writes a file durably, as an operator does while the broker is down.
+    pub(crate) fn put(&self, path: &str, bytes: &[u8]) {
+        let dir = path.rsplit_once('/').map_or("", |(dir, _)| dir);
+        let written = self.create(path).and_then(|file| {
+            self.write_at(&file, 0, &[Bytes::copy_from_slice(bytes)])?;
+            self.sync(&[file], &[dir])
+        });
+
+        written.expect("the disk has no fault");
     }
 
     /// Returns a copy of a file's contents, if the file exists.

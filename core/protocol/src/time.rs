@@ -53,3 +53,29 @@ pub struct Now {
     /// For record timestamps and retention.
     pub wall: Timestamp,
 }
+
+/// The milliseconds of a day.
+pub const DAY_MS: i64 = 86_400_000;
+
+/// A forward step of the wall clock, which may be an error. The default stands for no step.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClockStep {
+    /// The time that the clock has skipped, in milliseconds.
+    pub skipped_ms: i64,
+    /// The time that it showed after the step.
+    pub at: Timestamp,
+}
+
+impl ClockStep {
+    /// Returns what the clock would show at `now` without the step.
+    pub fn without(self, now: Timestamp) -> Timestamp {
+        Timestamp(now.0.saturating_sub(self.skipped_ms))
+    }
+
+    /// Returns the milliseconds that have passed between two readings of the clock.
+    pub fn passed_ms(self, then: Timestamp, now: Timestamp) -> i64 {
+        let now = if then < self.at { self.without(now) } else { now };
+
+        now.0.saturating_sub(then.0)
+    }
+}

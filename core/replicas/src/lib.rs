@@ -64,6 +64,7 @@ use quipu_step::peer::message::ToController;
 use quipu_storage::lanes::LaneLayout;
 use quipu_storage::ops::{KeptRecords, Recovered, StateFile};
 
+use crate::cleanup::clock_steps::ClockSteps;
 use crate::cleanup::compaction::Compactions;
 use crate::counters::Counters;
 use crate::damage::scrubber::Scrubber;
@@ -123,6 +124,7 @@ pub struct Replicas {
     // Work in the background.
     tasks: PeriodicTasks,
     scrubber: Scrubber,
+    clock_steps: ClockSteps,
     compactions: Compactions,
     moves: Moves,
     /// The logs whose truncation is retried, and when.
@@ -208,6 +210,7 @@ impl Replicas {
             next_hand_over: Instant::default(),
             set_aside: std::mem::take(&mut found.set_aside),
             tasks: PeriodicTasks::default(),
+            clock_steps: ClockSteps::new(found),
             scrubber: Scrubber::new(found.state_files.get(&StateFile::ScrubPosition)),
             compactions: Compactions::default(),
             moves: Moves::default(),

@@ -7,7 +7,7 @@ use quipu_base::caller::ReplyTo;
 use quipu_base::status::{ClusterEvent, EventKind};
 use quipu_protocol::ids::{BrokerId, Offset};
 use quipu_protocol::mix::mix;
-use quipu_protocol::time::{Instant, Now, Timestamp};
+use quipu_protocol::time::{ClockStep, Instant, Now, Timestamp};
 
 use crate::audit_log::{Audit, AuditLog};
 use crate::history::History;
@@ -62,6 +62,9 @@ pub struct StepContext<'a> {
     pub corrected_wall: Option<Timestamp>,
     /// Whether records, producers and offsets may be deleted by their age.
     pub is_clock_trusted: bool,
+    /// The recent step of the clock, which retention and compaction leave out instead of waiting.
+    /// `None` if the other brokers do not agree with the clock.
+    pub clock_step: Option<ClockStep>,
     /// For how long the next message of the active controller is overdue.
     pub controller_silence: Duration,
     outbox: &'a mut Outbox,
@@ -75,6 +78,7 @@ impl<'a> StepContext<'a> {
             now,
             corrected_wall: None,
             is_clock_trusted: false,
+            clock_step: None,
             controller_silence: Duration::ZERO,
             outbox,
             out,

@@ -32,7 +32,7 @@ pub enum DiskErrorKind {
     TooManyOpen,
     /// The file or directory does not exist.
     NotFound,
-    /// Any other error. The disk can no longer be trusted.
+    /// Any other error, and every failed sync. The disk can no longer be trusted.
     Io,
 }
 
@@ -83,7 +83,16 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// Makes the contents and lengths of these files and the entries of these directories durable,
     /// all at once and in any order. Several threads may sync one open file. If one of them fails,
     /// so do all whose writes it may have lost.
-    fn sync(&self, files: &[Self::File], dirs: &[&str]) -> DiskResult<()>;
+    ///
+    /// A failure is never a shortage. NFS and thin volumes report a lack of space only here, and
+    /// Linux then marks the unwritten pages as clean, so a second sync would succeed without them.
+    fn sync(&self, files: &[Self::File], dirs: &[&str]) -> DiskResult<()> {
+        let synced = self.sync_on_device(files, dirs);
+
+        synced.map_err(|error| DiskError { kind: DiskErrorKind::Io, ..error })
+    }
+    /// Implements [`Disk::sync`], with the error as the device reports it.
+    fn sync_on_device(&self, files: &[Self::File], dirs: &[&str]) -> DiskResult<()>;
     /// Creates a directory. An existing directory is not an error.
     fn create_dir(&self, path: &str) -> DiskResult<()>;
     /// Renames a file or a directory, replacing a file that has the new name.

@@ -76,7 +76,8 @@ pub enum StoreOp {
         epoch: Option<LeaderEpoch>,
     },
     /// Moves the log start offset forward and removes the segments that are entirely below it.
-    /// Their disk space is free at once. The new start is durable after the next `Checkpoint`.
+    /// Their disk space is free at once. The new start is durable after the next `Checkpoint`, which
+    /// also replaces the last segment by an empty one if the log has no records left.
     Trim {
         /// The log.
         log: LogId,
@@ -215,6 +216,8 @@ pub enum StateFile {
     UsedRecoveryFlag,
     /// It exists from a start on metadata below the oldest feature level, until a start finds no stray log.
     UnreviewedLogs,
+    /// A step of the wall clock that has not aged anything yet.
+    ClockStep,
 }
 
 impl StoreOp {
@@ -340,6 +343,8 @@ pub struct Recovered {
     pub crash: Option<Crash>,
     /// Whether a directory was copied or restored. That counts as a crash too, and lasts as long.
     pub is_copy: bool,
+    /// When the last run wrote its last recovery point, by the wall clock of that time.
+    pub checkpointed_at: Option<Timestamp>,
     /// The small files with state of the machine.
     pub state_files: BTreeMap<StateFile, Bytes>,
     /// The file that keeps the append journal, if this start has found it damaged.
@@ -427,7 +432,7 @@ pub struct RecoveredLog {
     pub end: Offset,
     /// The segments in order. The last one is the active segment. Never empty.
     pub segments: Vec<SegmentSpan>,
-    /// For segments whose records have no timestamps: the time of the last write, by base offset.
+    /// The time of the last write to each segment that has batches, by base offset.
     pub written: BTreeMap<Offset, Timestamp>,
     /// The start offset of each leader epoch, in order.
     pub epochs: Vec<EpochStart>,

@@ -103,7 +103,7 @@ impl<D: Disk> Disk for GuardedDisk<D> {
         self.disk.moved_at(path)
     }
 
-    fn sync(&self, files: &[D::File], dirs: &[&str]) -> DiskResult<()> {
+    fn sync_on_device(&self, files: &[D::File], dirs: &[&str]) -> DiskResult<()> {
         self.writable()?.sync(files, dirs)?;
         // Nor may a sync during which it was lost.
         self.guard.pass()

@@ -98,6 +98,7 @@ pub const NAMES: &[(&str, &str)] = &[
     ("S40", "answers-keep-time"),
     ("S41", "reserve-is-kept"),
     ("S42", "backlogs-do-not-wait"),
+    ("S53", "expired-records-are-gone"),
     ("T1", "tiered-records-stay"),
     ("T2", "tiered-retention"),
     ("T3", "uploads-catch-up"),

@@ -191,6 +191,7 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::one_response_per_request::OneResponsePerRequest::new(servers)),
         Box::new(state::no_false_sequence_gaps::NoFalseSequenceGaps::new(servers)),
         Box::new(state::no_endless_repetition::NoEndlessRepetition::new(servers)),
+        Box::new(state::expired_records_are_gone::ExpiredRecordsAreGone::new(servers)),
         Box::new(state::clean_checkpoint_is_last::CleanCheckpointIsLast::new(servers)),
         Box::new(state::metadata_image_matches_log::MetadataImageMatchesLog::new(servers)),
         Box::new(state::acls_decide::AclsDecide::default()),

@@ -139,7 +139,7 @@ impl Disk for SimDisk {
         Some(u128::from(world.copies?) << 64 | u128::from(node))
     }
 
-    fn sync(&self, files: &[SimFile], dirs: &[&str]) -> DiskResult<()> {
+    fn sync_on_device(&self, files: &[SimFile], dirs: &[&str]) -> DiskResult<()> {
         self.check_volume()?;
 
         if files.is_empty() && dirs.is_empty() {
@@ -171,7 +171,12 @@ impl Disk for SimDisk {
                 dir.sync();
             }
         }
-        if fails { Err(error(DiskErrorKind::Io, "the sync failed")) } else { world.done() }
+        if !fails {
+            return world.done();
+        }
+
+        let kind = world.rng.pick(&[DiskErrorKind::Io, DiskErrorKind::Full]);
+        Err(error(kind, "the sync failed"))
     }
 
     fn create_dir(&self, path: &str) -> DiskResult<()> {

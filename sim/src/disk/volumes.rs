@@ -29,7 +29,9 @@ impl SimDisk {
 
     /// Gives a volume trouble, or ends it. One volume has trouble at a time.
     pub fn set_trouble(&self, trouble: Option<(u32, Trouble)>) {
-        self.lock().trouble = trouble;
+        let mut world = self.lock();
+        world.trouble = trouble;
+        world.has_been_short |= trouble.is_some();
     }
 
     /// Returns the volume that has trouble.

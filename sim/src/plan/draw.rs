@@ -28,6 +28,7 @@ mod retention_races;
 mod roles;
 pub(super) mod schema_registry;
 mod share_workers;
+mod slips;
 pub(super) mod small_balancer;
 pub(super) mod steady_troubles;
 mod strict_limits;

@@ -101,6 +101,9 @@ fn of_mistake(mistake: &Mistake) -> String {
         Mistake::NeedlessRecovery { server, .. } => {
             format!("broker {} restarts with --recover-quorum", id(server))
         }
+        Mistake::CopyInTwoPasses { server, .. } => {
+            format!("the directory of broker {} is copied in two passes", server + 1)
+        }
         Mistake::NeedlessSalvage { server, .. } => {
             format!("broker {} restarts with --salvage", id(server))
         }

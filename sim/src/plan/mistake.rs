@@ -18,6 +18,9 @@ pub enum Mistake {
         #[serde(default)]
         kind: CopyKind,
     },
+    /// A broker's directory is copied while it runs, and again after `ms` and an orderly stop. The
+    /// second pass deletes nothing, so the broker finds the journal of the first.
+    CopyInTwoPasses { server: usize, ms: u64, down_ms: u64 },
     /// A broker is started with a list of voters that lacks one, and then with the right list.
     ShorterList { server: usize, lacks: usize, down_ms: u64 },
     /// A broker's wall clock is wrong by days from now on.
@@ -79,6 +82,7 @@ impl Mistake {
     pub fn name(&self) -> &'static str {
         match self {
             Mistake::OlderCopy { .. } => "older copy",
+            Mistake::CopyInTwoPasses { .. } => "copy in two passes",
             Mistake::ShorterList { .. } => "shorter list of voters",
             Mistake::WrongClock { .. } => "wrong clock",
             Mistake::ReplaceDisks { .. } => "disks replaced in turn",

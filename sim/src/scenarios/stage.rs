@@ -76,6 +76,7 @@ impl Stage {
             node_id: 1,
             directory_id: [1; 16],
         };
+        self.disk.set_clock(self.now().wall);
         let (store, found) = match Store::open(
             self.disk.clone(),
             // A start would restore from the journal what a scenario has damaged.

@@ -109,6 +109,7 @@ fn open(
 
     let count = config.settings().log_dirs().len() as u32;
     let (first, further) = log_dirs::listed(&stage.machines[id].disk, count, fresh.directory_id);
+    stage.machines[id].disk.set_clock(wall());
     LogDirs::open(first, further, &options, &fresh, wall())
         .map_err(|why| format!("its log directory cannot be opened: {why}"))
 }

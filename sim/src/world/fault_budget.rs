@@ -23,7 +23,7 @@ const KNOWN_BY_BYTES: u64 = 21;
 
 /// The endings of the files that a broker rebuilds, or can do without. Damage to them excuses
 /// nothing.
-const REBUILT: [&str; 15] = [
+const REBUILT: [&str; 17] = [
     ".index",
     ".timeindex",
     ".txnindex",
@@ -35,6 +35,8 @@ const REBUILT: [&str; 15] = [
     "leader-epoch-checkpoint",
     "offset-checkpoint",
     "last-crash",
+    "clock-step",
+    "journal-run",
     "origin",
     "scrub-position",
     "unreadable-records",

@@ -241,6 +241,11 @@ impl World {
             {
                 self.start_on_copy(server, kind, down_ms);
             }
+            Fault::Mistake(Mistake::CopyInTwoPasses { server, down_ms, .. })
+                if self.phase == Phase::Load =>
+            {
+                self.stop(server, down_ms);
+            }
             Fault::SlowDisk { server, .. } => self.servers[server].disk_speed = DiskSpeed::FAIR,
             Fault::SlowCleaner { server, .. } => {
                 self.servers[server].cleaner_delays = CleanerDelays::default()

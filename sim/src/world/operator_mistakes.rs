@@ -41,6 +41,10 @@ impl World {
                 self.servers[server].disk.keep_image();
                 self.end_fault_in(index, ms);
             }
+            Mistake::CopyInTwoPasses { server, ms, .. } => {
+                self.servers[server].copy_journal();
+                self.end_fault_in(index, ms);
+            }
             Mistake::ShorterList { server, lacks, down_ms } => {
                 self.start_with_less(server, lacks, down_ms)
             }
@@ -103,6 +107,7 @@ impl World {
 
         match mistake {
             Mistake::Absence { .. }
+            | Mistake::CopyInTwoPasses { .. }
             | Mistake::ShorterList { .. }
             | Mistake::ReplaceDisks { .. }
             | Mistake::ReplaceBroker { .. } => false,

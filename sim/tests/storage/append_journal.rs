@@ -391,3 +391,66 @@ fn replay_does_not_hide_that_a_segment_was_moved() {
     let unrecorded = open(&disk).1.logs.into_iter().filter(|it| it.is_unrecorded);
     assert_eq!(unrecorded.map(|it| it.log).collect::<Vec<_>>(), [LOG]);
 }
+
+/// Copies the journal, replaces the record that it has for the first log, and ends the run with
+/// `end`. Then puts the old journal back, as a second pass of `rsync` leaves it.
+fn check_journal_of_an_earlier_copy(end: impl Fn(&SimDisk, Store<SimDisk>)) {
+    let disk = SimDisk::new(30);
+    let mut store = journaled(&disk);
+    let old = disk.contents(JOURNAL[0]).expect("it has the second records");
+
+    let newer = StoreOp::Append { log: LOG, batches: vec![batch(1, &[9], 100)], roll: false };
+    run(&mut store, vec![StoreOp::Truncate { log: LOG, to: Offset(1) }]);
+    run(&mut store, vec![newer]);
+    end(&disk, store);
+    disk.restart();
+
+    let segment = disk.contents(FIRST);
+    let file = disk.create(JOURNAL[0]).expect("there is room");
+    disk.write_at(&file, 0, &[old.clone().into()]).expect("there is room");
+
+    let (_, found) = open(&disk);
+    assert_eq!(disk.contents(FIRST), segment);
+    assert!(found.damaged_journal.is_none() && found.logs.iter().all(|log| log.damage.is_none()));
+
+    let kept = Vec::from_iter(found.set_aside.values().flatten().map(|kept| kept.path.as_str()));
+    assert_eq!(kept, ["append-journal-1.stray"]);
+    assert_eq!(disk.contents(kept[0]), Some(old));
+}
+
+#[test]
+fn journal_is_not_replayed_after_an_orderly_stop() {
+    check_journal_of_an_earlier_copy(|_, mut store| {
+        run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+    });
+}
+
+#[test]
+fn journal_of_an_earlier_run_is_not_replayed_after_a_crash() {
+    check_journal_of_an_earlier_copy(|disk, store| {
+        drop(store);
+        disk.restart();
+        drop(open(disk));
+    });
+}
+
+#[test]
+fn failed_sync_beside_the_lane_is_final_whatever_its_error() {
+    // The disk draws the error from its seed.
+    for seed in 0..8 {
+        let disk = SimDisk::new(seed);
+        let (mut store, _) = try_open(&disk, |options| options.ahead_bytes = 64).expect("starts");
+        run(&mut store, LOGS.map(create).to_vec());
+
+        let (early, at) = (0..20)
+            .find_map(|at| {
+                append_to_all(&mut store, at);
+                Some((store.early_sync()?, at))
+            })
+            .expect("a half of the journal fills up");
+        disk.fail_next_sync();
+        early.run();
+
+        assert!(store.run(&mut vec![(WriteSequence(1), append(at + 1, 100))]).is_err(), "{seed}");
+    }
+}

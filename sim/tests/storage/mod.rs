@@ -6,6 +6,7 @@ mod compaction;
 mod compaction_history;
 mod consumer_view;
 mod election;
+mod emptied_logs;
 mod faults;
 mod full;
 mod gaps;

@@ -52,7 +52,7 @@ impl Disk for Interrupted {
         self.disk.written_at(path)
     }
 
-    fn sync(&self, files: &[Self::File], dirs: &[&str]) -> DiskResult<()> {
+    fn sync_on_device(&self, files: &[Self::File], dirs: &[&str]) -> DiskResult<()> {
         self.disk.sync(files, dirs)
     }
 

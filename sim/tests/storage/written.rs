@@ -1,4 +1,4 @@
-//! When segments were last written to. This is needed only for segments without timestamps.
+//! When segments were last written to.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,6 @@ fn recovery_reports_the_last_write_of_old_segments() {
     let disk = SimDisk::new(1);
     let (mut store, _) = open(&disk);
     run(&mut store, vec![create(LOG)]);
-    // The records of the second segment have timestamps.
     let writes = [(0, -1, false), (1, -1, false), (2, 5, true), (3, -1, true)];
     for (at, time, roll) in writes {
         disk.set_clock(Timestamp(1_000 * (at + 1)));
@@ -24,6 +23,7 @@ fn recovery_reports_the_last_write_of_old_segments() {
     let (_, found) = open(&disk);
     let log = found.logs.into_iter().find(|found| found.log == LOG).expect("it is there");
     assert_eq!(log.segments.len(), 3);
-    let expected = [(0, 2_000), (3, 4_000)].map(|(base, at)| (Offset(base), Timestamp(at)));
+    let expected =
+        [(0, 2_000), (2, 3_000), (3, 4_000)].map(|(base, at)| (Offset(base), Timestamp(at)));
     assert_eq!(log.written, BTreeMap::from(expected));
 }

@@ -234,7 +234,7 @@ impl Disk for Nowhere {
         self.open(path).map(|_| NOW.wall)
     }
 
-    fn sync(&self, _: &[String], _: &[&str]) -> DiskResult<()> {
+    fn sync_on_device(&self, _: &[String], _: &[&str]) -> DiskResult<()> {
         Ok(())
     }
 

@@ -229,8 +229,7 @@ impl Log {
         let roll =
             self.segments.append(base, &header, batch.size() as u64, context.shape, context.at);
 
-        // After all records were deleted, the active segment remained. If this append has rolled a
-        // new segment, the old one can be removed.
+        // A start may have found only deleted records in the segment that this append has closed.
         self.segments.trim(self.start);
         self.epochs.assign(context.epoch, base);
         self.producers.append(&header, context.at);
@@ -350,6 +349,24 @@ impl Log {
         self.segments.trim(to);
         self.assert_marks();
         true
+    }
+
+    /// Drops the active segment if all records are deleted. Returns true if it had any.
+    pub fn drop_emptied_segment(&mut self) -> bool {
+        let is_emptied = self.start == self.end && self.segments.active_span().bytes > 0;
+        if is_emptied {
+            self.segments.drop_all(self.end);
+            self.committed_bytes = CommittedBytes::default();
+        }
+        is_emptied
+    }
+
+    /// Returns the new log start offset under these limits, or `None` if no committed record expires.
+    pub fn expire(&mut self, keep: Retention, now: Timestamp) -> Option<Offset> {
+        self.segments.review_writes(keep, now);
+        let expired = self.segments.expired(self.counting_committed(keep), now, self.end)?;
+
+        Some(expired.min(self.high)).filter(|to| *to > self.start)
     }
 
     /// Notes that the files no longer have the deleted records below `base`.

@@ -7,7 +7,7 @@ use quipu_protocol::capacity;
 use quipu_protocol::ids::Offset;
 use quipu_protocol::record::BatchHeader;
 use quipu_protocol::record::control::is_marker;
-use quipu_protocol::time::Timestamp;
+use quipu_protocol::time::{ClockStep, Timestamp};
 use quipu_storage::ops::{CleanedSegment, SegmentSpan, TruncatedSegment};
 
 /// The limits at which a new segment is rolled (`segment.bytes`, `segment.ms`).
@@ -21,13 +21,33 @@ pub struct RollParams {
 }
 
 /// The retention limits of a log (`retention.ms`, `retention.bytes`); `None` for no limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
     /// The longest time since a segment's largest timestamp, in milliseconds. If its records have
     /// no timestamps, the time of its last write counts.
     pub age_ms: Option<i64>,
     /// The largest size of the log in bytes.
     pub bytes: Option<u64>,
+    /// The least time since a segment's last write before it expires by age, in milliseconds.
+    pub stay_ms: Option<i64>,
+    /// The step of the clock that ages nothing.
+    pub clock_step: ClockStep,
+}
+
+impl Retention {
+    /// Returns whether records have expired by age, given their largest timestamp and the time of
+    /// their last write.
+    pub fn is_old(&self, newest: Timestamp, written_at: Timestamp, now: Timestamp) -> bool {
+        let Some(age_ms) = self.age_ms else { return false };
+        let is_old_at = |now: Timestamp| now.0.saturating_sub(newest.0) > age_ms;
+        let stayed_ms = self.clock_step.passed_ms(written_at, now);
+
+        // A timestamp may be from either side of a step. Records that have been here for the whole
+        // retention are old in both cases.
+        let is_old =
+            is_old_at(self.clock_step.without(now)) || is_old_at(now) && stayed_ms > age_ms;
+        is_old && self.stay_ms.is_none_or(|ms| stayed_ms >= ms)
+    }
 }
 
 /// The segments of a log in order. The last one is the active segment.
@@ -90,8 +110,7 @@ impl Segments {
         }
     }
 
-    /// Returns the segments of a recovered log. `written` contains the last write times of segments
-    /// without timestamps.
+    /// Returns the segments of a recovered log. `written` contains their last write times.
     pub fn recovered(spans: &[SegmentSpan], written: &BTreeMap<Offset, Timestamp>) -> Segments {
         assert!(!spans.is_empty(), "a log without a segment");
         let segment = |span: &SegmentSpan| {
@@ -114,8 +133,8 @@ impl Segments {
     }
 
     /// Adds a batch with its size to a log that ends at `end`, to a new segment if the active one
-    /// is full (Kafka: `LogSegment.shouldRoll`). Returns true if a new segment was rolled. It
-    /// begins at `end`, even if there is a gap before the batch.
+    /// is full (Kafka: `LogSegment.shouldRoll`). Returns true if the disk must roll, unless its
+    /// active segment is empty. The new one begins at `end`, even if there is a gap before the batch.
     pub fn append(
         &mut self,
         end: Offset,
@@ -149,7 +168,7 @@ impl Segments {
 
         span.bytes += size;
         span.max_timestamp = span.max_timestamp.max(batch.max_timestamp);
-        roll
+        roll || must_roll
     }
 
     fn is_full(
@@ -179,6 +198,29 @@ impl Segments {
     /// Makes the next append roll a new segment, unless the active one is empty.
     pub fn roll_next(&mut self) {
         self.must_roll = true;
+    }
+
+    /// Replaces the active segment by an empty one, after all records of a log that ends at `end` were
+    /// deleted. The disk does so only with its next checkpoint, so the next append asks for a roll too.
+    pub fn drop_all(&mut self, end: Offset) {
+        self.segments = vec![Segment::at(end)];
+        self.must_roll = true;
+    }
+
+    /// Prepares the segments for a retention check.
+    ///
+    /// A write by a clock that was ahead must not keep old records until that time. An active segment
+    /// that only its recent writes keep is rolled, or a trickle of old records would keep it until it
+    /// is full.
+    pub fn review_writes(&mut self, keep: Retention, now: Timestamp) {
+        for segment in self.segments.iter_mut().filter(|it| it.span.max_timestamp.0 >= 0) {
+            segment.written_at = segment.written_at.min(now);
+        }
+
+        let active = self.active();
+        let is_overdue =
+            active.span.bytes > 0 && keep.is_old(active.newest(), active.begun_at, now);
+        self.must_roll |= is_overdue && keep.stay_ms.is_some();
     }
 
     /// Drops the saved states of batches below `to`, which are flushed now.
@@ -273,8 +315,7 @@ impl Segments {
         for (i, segment) in self.segments.iter().enumerate() {
             let span = &segment.span;
             let newest = newest(segment);
-            let old =
-                keep.age_ms.is_some_and(|ms| newest != NONE && now.0.saturating_sub(newest.0) > ms);
+            let old = newest != NONE && keep.is_old(newest, segment.written_at, now);
             let large = keep.bytes.is_some_and(|limit| size - span.bytes >= limit);
             if span.bytes == 0 || !(old || large) {
                 break;

@@ -107,7 +107,8 @@ fn retention_limit_grows_by_the_uncommitted_batches() {
         builder.push(Timestamp(1), None, Some(b"v"));
         log.append(&mut builder.build(), &context, &mut space);
     };
-    let limit = |log: &Log| log.counting_committed(Retention { age_ms: None, bytes: Some(5) });
+    let limit =
+        |log: &Log| log.counting_committed(Retention { bytes: Some(5), ..Retention::default() });
 
     append(&mut log);
     let batch = log.segments().bytes();
@@ -137,7 +138,8 @@ fn truncated_bytes_make_no_segment_expire() {
     let shape = RollParams { bytes: 4 * size, age_ms: i64::MAX };
     let context = AppendContext { epoch: LeaderEpoch(0), shape, at: Timestamp(1) };
     let expired = |log: &Log| {
-        let keep = log.counting_committed(Retention { age_ms: None, bytes: Some(3 * size) });
+        let keep =
+            log.counting_committed(Retention { bytes: Some(3 * size), ..Retention::default() });
         log.segments().expired(keep, Timestamp(1), log.end())
     };
 

@@ -12,6 +12,7 @@ use quipu_base::topic_names::is_internal;
 use quipu_log::log::roll_and_retention::Retention;
 use quipu_protocol::ids::TopicId;
 use quipu_protocol::record::check::{NodeIdentity, Rules, TopicRules};
+use quipu_protocol::time::DAY_MS;
 
 use crate::Metadata;
 use crate::bounds::LARGEST_BATCH;
@@ -40,26 +41,28 @@ impl Metadata {
     }
 
     /// Returns the retention of a topic that is in force. The built-in one waits until all brokers
-    /// have reported theirs.
+    /// have reported theirs. One that the topic only inherits keeps what was just written, since
+    /// nobody has chosen it with the timestamps of this topic in mind.
     pub fn retention(&self, topic: TopicId, trusts_clock: bool) -> Retention {
         if self.is_cleanup_paused(topic) {
-            return Retention { age_ms: None, bytes: None };
+            return Retention::default();
         }
 
         let config = self.topic_config(topic);
+        let is_own = self
+            .image()
+            .topic_by_id(topic)
+            .is_some_and(|it| it.configs.contains_key("retention.ms"));
         let is_set = || {
             let names = ["log.retention.ms", "log.retention.minutes", "log.retention.hours"];
 
-            names.iter().any(|name| self.config.settings().get(name).is_some())
-                || self
-                    .image()
-                    .topic_by_id(topic)
-                    .is_some_and(|it| it.configs.contains_key("retention.ms"))
+            is_own || names.iter().any(|name| self.config.settings().get(name).is_some())
         };
         let age_ms =
             config.retention_ms.filter(|_| trusts_clock && (!self.lacks_defaults || is_set()));
+        let stay_ms = age_ms.filter(|_| !is_own).map(|ms| ms.min(DAY_MS));
 
-        Retention { age_ms, bytes: config.retention_bytes }
+        Retention { age_ms, bytes: config.retention_bytes, stay_ms, ..Retention::default() }
     }
 
     /// Applies the broker's configs, and with them those of every topic. Returns the warnings about

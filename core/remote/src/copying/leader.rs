@@ -222,7 +222,7 @@ fn local_limits(
 ) -> Retention {
     let config = metadata.topic_config(log.topic);
     if config.tiering.is_copy_disabled || wanted != Some(Purpose::Tier) {
-        return Retention { age_ms: None, bytes: None };
+        return Retention::default();
     }
 
     let keep = local_retention(config);

@@ -30,7 +30,7 @@ pub(crate) fn total_start(
             size -= u64::from(segment.bytes);
         }
 
-        let is_old = keep.age_ms.is_some_and(|ms| now.0.saturating_sub(segment.newest().0) > ms);
+        let is_old = keep.is_old(segment.newest(), segment.uploaded_at, now);
         let is_too_much = keep.bytes.is_some_and(|limit| size >= limit);
         if count == EXPIRED_AT_ONCE || !is_old && !is_too_much {
             return start;

@@ -126,6 +126,7 @@ impl<'a> Source<'a> {
         let lag = Retention {
             age_ms: Some(tiering.lag_ms).filter(|ms| *ms >= 0),
             bytes: u64::try_from(tiering.lag_bytes).ok(),
+            ..Retention::default()
         };
         let lagged = if tiering.lag_ms == 0 { closed } else { expired(lag).min(closed) };
 
@@ -144,5 +145,6 @@ pub(crate) fn local_retention(config: &TopicConfig) -> Retention {
     Retention {
         age_ms: config.tiering.local_age_ms(config.retention_ms),
         bytes: config.tiering.local_size(config.retention_bytes),
+        ..Retention::default()
     }
 }

@@ -140,7 +140,8 @@ impl Replicas {
             max_lag_ms: config.max_compaction_lag_ms,
         };
 
-        let Some(found) = partition.log.cleanable(&rules, step.now.wall) else { return };
+        let now = step.clock_step.unwrap_or_default().without(step.now.wall);
+        let Some(found) = partition.log.cleanable(&rules, now) else { return };
 
         if self.compactions.best.is_none_or(|(_, best)| found.dirty_ratio > best.dirty_ratio) {
             self.compactions.best = Some((log, found));
@@ -151,7 +152,9 @@ impl Replicas {
     pub(crate) fn begin_compaction(&mut self, metadata: &Metadata, step: &mut StepContext) {
         let Some((log, part)) = self.compactions.best.take() else { return };
 
-        let allowed = metadata.config().cleaner.enabled && step.is_clock_trusted;
+        let Some(now) = step.clock_step.map(|it| it.without(step.now.wall)) else { return };
+
+        let allowed = metadata.config().cleaner.enabled;
         let is_idle = self.compactions.current.is_none() && !self.moves.is_copying(log);
         let Some(partition) = self.partitions.get(&log).filter(|_| allowed && is_idle) else {
             return;
@@ -172,10 +175,10 @@ impl Replicas {
             from: part.from,
             below: part.below,
             producers: partition.log.producers().clone(),
-            now: step.now.wall,
+            now,
             delete_retention_ms: config.delete_retention_ms,
             removable_below: compaction_reports::removable_below(metadata, log),
-            links_kept_after: metadata.config().remote.links_kept_after(step.now.wall),
+            links_kept_after: metadata.config().remote.links_kept_after(now),
             segment_bytes: u64::from(config.segment_bytes),
             keys_bytes: metadata.config().cleaner.keys_bytes,
             step_bytes: metadata.config().cleaner.step_bytes,

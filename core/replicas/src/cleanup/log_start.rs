@@ -1,6 +1,7 @@
 //! The log start offset: retention and DeleteRecords advance it, and a deletion counts once the
 //! offset is on disk at every in-sync replica.
 
+use quipu_log::log::roll_and_retention::Retention;
 use quipu_log::replica::Role;
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::{LogId, Offset};
@@ -15,13 +16,11 @@ impl Replicas {
     /// the batches appended since they were last stored, and those batches may be deleted now.
     pub fn trim(&mut self, step: &mut StepContext, log: LogId, to: Offset) {
         let partition = self.partitions.get_mut(&log).expect("a partition that is here");
-        if partition.log.raise_start(to) {
+        let has_moved = partition.log.raise_start(to);
+
+        if partition.log.drop_emptied_segment() || has_moved {
             partition.log.trim_tail(&mut self.tails);
-            if to == partition.log.end() {
-                // Nothing is left in the active segment. The next append begins a new one, so that
-                // this one can be deleted.
-                partition.log.roll_next();
-            }
+            let start = partition.log.start();
 
             match &partition.role {
                 Role::Leads(_) => self.changed_for_followers.push(log),
@@ -30,7 +29,7 @@ impl Replicas {
             }
 
             self.snapshot_producers_of(step, log);
-            self.lanes.order(step, log, Order::Trim(to));
+            self.lanes.order(step, log, Order::Trim(start));
         }
     }
 
@@ -52,6 +51,8 @@ impl Replicas {
 
     /// Applies the retention of one log, unless it is tiered.
     pub(crate) fn retain(&mut self, metadata: &Metadata, step: &mut StepContext, log: LogId) {
+        self.free_emptied(step, log);
+
         let config = metadata.topic_config(log.topic);
         if !config.deletes || self.usable(metadata, log).is_err() {
             return;
@@ -60,22 +61,25 @@ impl Replicas {
             return;
         }
 
-        let partition = &self.partitions[&log];
-        let keep = metadata.retention(log.topic, step.is_clock_trusted);
-        let keep = partition.log.counting_committed(keep);
-        let expired = partition.log.segments().expired(keep, step.now.wall, partition.log.end());
-        let Some(to) = expired
-            .map(|to| to.min(partition.log.high_watermark()))
-            .filter(|to| *to > partition.log.start())
-        else {
-            return;
-        };
+        let keep = metadata.retention(log.topic, step.clock_step.is_some());
+        let keep = Retention { clock_step: step.clock_step.unwrap_or_default(), ..keep };
+        let partition = self.partitions.get_mut(&log).expect("it is usable");
+        let Some(to) = partition.log.expire(keep, step.now.wall) else { return };
 
         step.info(
             partition
                 .line(format!("{partition}: retention moves the start of the log to offset {to}")),
         );
         self.trim(step, log, to);
+    }
+
+    /// Frees the last segment of a log whose records an earlier run has deleted.
+    fn free_emptied(&mut self, step: &mut StepContext, log: LogId) {
+        let partition = &self.partitions[&log];
+
+        if !partition.is_offline() && partition.copy.is_none() {
+            self.trim(step, log, partition.log.start());
+        }
     }
 }
 

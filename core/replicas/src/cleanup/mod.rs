@@ -1,6 +1,7 @@
 //! What removes records and files: retention, compaction, checkpoints and the removal of logs.
 
 pub(crate) mod checkpoints;
+pub(crate) mod clock_steps;
 pub(crate) mod compaction;
 pub(crate) mod compaction_reports;
 pub(crate) mod deletions;

@@ -64,6 +64,7 @@ impl Router {
         let Router { metadata, replicas, coordinators, remote, membership, .. } = self;
 
         membership.prepare_step(metadata, step);
+        replicas.watch_clock(metadata, step);
 
         match input {
             Input::Request { to, from, version_flags, request } => {
@@ -113,6 +114,7 @@ impl Router {
 
         // The input may have been a verdict on the clock, or a message of the controller.
         self.membership.prepare_step(&self.metadata, step);
+        self.replicas.watch_clock(&self.metadata, step);
     }
 }
 

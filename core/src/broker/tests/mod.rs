@@ -44,6 +44,7 @@ mod quorum;
 mod reading;
 mod refusals;
 mod replicas;
+mod retention;
 mod rig_requests;
 mod samples;
 mod scrubbing;
@@ -193,6 +194,7 @@ impl Rig {
         let found = Recovered {
             is_copy: false,
             set_aside: Default::default(),
+            checkpointed_at: None,
             state_files: state_files.clone(),
             log_dirs: None,
             identity,

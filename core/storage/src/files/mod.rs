@@ -8,6 +8,7 @@ pub(crate) mod epoch_file;
 pub(crate) mod gap_bound;
 pub(crate) mod high_watermark_file;
 pub(crate) mod journal_frames;
+pub(crate) mod journal_run;
 pub mod kept;
 pub mod meta_properties;
 pub(crate) mod moved;

@@ -13,6 +13,8 @@ pub(crate) const ELECTION: &str = "quorum-state";
 pub(crate) const RECOVERY_POINT: &str = "recovery-point";
 /// Small appends that are not synced to their segments yet. A number follows.
 const JOURNAL: &str = "append-journal-";
+/// The run whose journal belongs to the logs.
+pub(crate) const JOURNAL_RUN: &str = "journal-run";
 /// The directories of a broker that has several, and the directory of each log.
 pub(crate) const PLACEMENTS: &str = "log-dirs";
 /// Up to where each log was synced.
@@ -68,6 +70,11 @@ pub(crate) fn parse_journal_file(name: &str) -> Option<u64> {
     let number = name.strip_prefix(JOURNAL)?.parse().ok()?;
 
     (number > 0).then_some(number)
+}
+
+/// Returns the name under which a start keeps a file of the journal that was written for other logs.
+pub(crate) fn stray_journal(number: u64) -> String {
+    journal_file(number) + STRAY
 }
 
 /// Returns the name under which a start keeps the journal's file with this number.

@@ -18,6 +18,7 @@ fn name(file: StateFile) -> &'static str {
         StateFile::ScrubPosition => "scrub-position",
         StateFile::UsedRecoveryFlag => "recover-quorum-used",
         StateFile::UnreviewedLogs => "logs-unreviewed",
+        StateFile::ClockStep => "clock-step",
     }
 }
 
@@ -32,7 +33,7 @@ pub(crate) fn save<D: Disk>(disk: &D, file: StateFile, contents: Option<&[u8]>) 
         StateFile::ScrubPosition => {
             checksummed_file::replace(disk, name(file), sealed, Durability::Unsynced)
         }
-        StateFile::UsedRecoveryFlag | StateFile::UnreviewedLogs => {
+        StateFile::UsedRecoveryFlag | StateFile::UnreviewedLogs | StateFile::ClockStep => {
             checksummed_file::replace_durably(disk, name(file), sealed)
         }
     };
@@ -43,7 +44,12 @@ pub(crate) fn save<D: Disk>(disk: &D, file: StateFile, contents: Option<&[u8]>) 
 pub(crate) fn load<D: Disk>(disk: &D) -> DiskResult<BTreeMap<StateFile, Bytes>> {
     let mut found = BTreeMap::new();
 
-    for file in [StateFile::ScrubPosition, StateFile::UsedRecoveryFlag, StateFile::UnreviewedLogs] {
+    for file in [
+        StateFile::ScrubPosition,
+        StateFile::UsedRecoveryFlag,
+        StateFile::UnreviewedLogs,
+        StateFile::ClockStep,
+    ] {
         let contents = checksummed_file::read_sealed(disk, name(file), VERSION)?;
         found.extend(contents.map(|contents| (file, contents)));
     }

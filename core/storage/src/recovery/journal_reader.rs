@@ -26,6 +26,12 @@ pub(crate) struct JournalAppends {
     pub(crate) doubtful: PlacedAppends,
 }
 
+impl JournalAppends {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.durable.is_empty() && self.last.is_empty() && self.doubtful.is_empty()
+    }
+}
+
 /// What a file shows of itself and of the other files of its lane.
 #[derive(Default)]
 pub(crate) struct JournalSurvey {

@@ -10,6 +10,7 @@ use crate::error::StorageError;
 use crate::error::{RecoveryPointError, Refusal};
 use crate::files::checksummed_file::{self, remove_dir_if_there};
 use crate::files::election::{self, Kept};
+use crate::files::journal_run::JournalRun;
 use crate::files::meta_properties::{self, FreshIdentity};
 use crate::files::recovery_point::{self, Ending, LogPoint, RecoveryPoint};
 use crate::files::{
@@ -24,8 +25,9 @@ use crate::recovery::log_files::FoundLog;
 use crate::recovery::outdated_dir::OutdatedDir;
 use crate::recovery::parallel::{RecoveredLogs, recover_logs};
 use crate::recovery::unrecorded_logs::LastRun;
-use crate::recovery::{journal_replay, salvage};
+use crate::recovery::{journal_replay, salvage, stray_journals};
 use crate::segment::shared_logs::SharedLogs;
+use crate::writer::append_journal::AppendJournal;
 use crate::writer::pending_deletions::Deleted;
 use crate::writer::shared_point::SharedPoint;
 use crate::writer::store::{RunState, Store};
@@ -94,6 +96,10 @@ fn recover<D: Disk>(
     let gone = removed_since(&root, &point);
     let salvaged = salvage::named_logs(&options.salvage, &root.logs, &point, &gone)?;
 
+    let journal_run = JournalRun::load(&disk)?;
+    let strays = stray_journals::set_aside(&disk, &mut root.journals, journal_run, point.ending)?;
+    root.kept.extend(strays);
+
     // Elections must compare a salvaged log with the other replicas, as after a crash.
     if !salvaged.is_empty() && point.ending == Ending::InOrder {
         point.ending = Ending::Killed;
@@ -106,6 +112,7 @@ fn recover<D: Disk>(
     let mut unsaved_crash = crash;
     crash_file::keep(&disk, &mut unsaved_crash)?;
     let damaged_journal = journal.remove(&disk)?;
+    let journal_run = journal_run.begin_next(&disk)?;
 
     for outdated in std::mem::take(&mut root.outdated) {
         root.kept.extend(outdated.recover(&disk, &point, &mut root.logs)?);
@@ -113,17 +120,11 @@ fn recover<D: Disk>(
 
     let clean = point.ending == Ending::InOrder;
     let lost_tail = rescan || point.ending == Ending::Unsynced;
-    let removals = removed(&root).map(|(_, n)| n).max().unwrap_or(0).max(point.removals);
-    let shared = SharedLogs::new(disk, options.max_open_files.max(1), options.index_cache_bytes);
-
-    root.kept.iter().for_each(|place| shared.note_kept(place));
-
-    let mut store = Store::new(shared, options);
-    store.point = SharedPoint::new(removals);
+    let mut store = store_without_logs(disk, options, &root, &point);
+    store.journal = AppendJournal::new(0, journal_run);
     store.lost_tail = lost_tail;
     store.is_copy = is_copy;
     store.unsaved_crash = unsaved_crash;
-    store.first_cleaned = first_cleaned(&point);
     let (election, run) = open_election(&mut store)?;
 
     let found = pair(&root, point).into_iter().map(|(log, dir, point)| {
@@ -132,7 +133,7 @@ fn recover<D: Disk>(
         let last_run_began = last_run.began;
         FoundLog { log, dir, point, is_recorded, last_run_began, clean, rescan, salvage }
     });
-    let RecoveredLogs { logs, mut leftovers } = recover_logs(&mut store, found.collect(), now)?;
+    let RecoveredLogs { logs, leftovers } = recover_logs(&mut store, found.collect(), now)?;
 
     let former_ends = salvaged.into_iter().map(|(log, salvage)| (log, salvage.end));
     let ends_file = write(&store.synced_ends).recover(&logs, crash.is_some(), former_ends)?;
@@ -140,11 +141,7 @@ fn recover<D: Disk>(
     let lost_ends = read(&store.synced_ends).lost().clone();
     store.sync_other_files()?;
 
-    clear_segments(&store.shared.disk, &mut leftovers)?;
-    if !save_recovered_point(&mut store)? {
-        spare_markers(&mut store, &mut root, &mut leftovers);
-    }
-    clear(&store.shared.disk, root, &leftovers)?;
+    save_point_and_clear(&mut store, root, leftovers)?;
 
     let unreadable = unreadable_records::check(&store.shared)?;
     store.space = store.shared.disk.space()?;
@@ -156,6 +153,7 @@ fn recover<D: Disk>(
         lost_tail,
         crash: if is_copy { Some(of_copy(crash)) } else { crash },
         is_copy,
+        checkpointed_at: last_run.checkpointed_at,
         state_files: state_files::load(&store.shared.disk)?,
         damaged_journal,
         lost_ends,
@@ -169,6 +167,36 @@ fn recover<D: Disk>(
     };
 
     Ok((store, recovered))
+}
+
+/// Returns a store whose numbers continue those of the last run.
+fn store_without_logs<D: Disk>(
+    disk: D,
+    options: StoreOptions,
+    root: &Root,
+    point: &RecoveryPoint,
+) -> Store<D> {
+    let removals = removed(root).map(|(_, n)| n).max().unwrap_or(0).max(point.removals);
+    let shared = SharedLogs::new(disk, options.max_open_files.max(1), options.index_cache_bytes);
+    root.kept.iter().for_each(|place| shared.note_kept(place));
+
+    let mut store = Store::new(shared, options);
+    store.point = SharedPoint::new(removals);
+    store.first_cleaned = first_cleaned(point);
+    store
+}
+
+/// Writes the first recovery point of this run, and removes the files that it no longer names.
+fn save_point_and_clear<D: Disk>(
+    store: &mut Store<D>,
+    mut root: Root,
+    mut leftovers: Vec<String>,
+) -> Result<(), StorageError> {
+    clear_segments(&store.shared.disk, &mut leftovers)?;
+    if !save_recovered_point(store)? {
+        spare_markers(store, &mut root, &mut leftovers);
+    }
+    Ok(clear(&store.shared.disk, root, &leftovers)?)
 }
 
 /// Returns whether the directory is a copy, and stores that.

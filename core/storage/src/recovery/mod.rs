@@ -17,5 +17,6 @@ pub(crate) mod producers;
 pub(crate) mod rescan_marker;
 pub(crate) mod salvage;
 pub(crate) mod scan_from_recovery_point;
+mod stray_journals;
 pub(crate) mod unrecorded_logs;
 pub(crate) mod write_times;

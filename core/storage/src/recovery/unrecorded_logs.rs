@@ -21,6 +21,8 @@ pub(crate) struct LastRun {
     written: BTreeSet<LogId>,
     /// A time before all writes above the recovery point.
     pub(crate) began: Option<Timestamp>,
+    /// When the recovery point was written.
+    pub(crate) checkpointed_at: Option<Timestamp>,
 }
 
 impl LastRun {
@@ -38,6 +40,7 @@ impl LastRun {
         Ok(LastRun {
             written: entries.into_iter().map(|(log, _)| log).collect(),
             began: origin.min(point),
+            checkpointed_at: point,
         })
     }
 

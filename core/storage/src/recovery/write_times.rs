@@ -1,5 +1,5 @@
-//! The last write times of segments whose records have no timestamps. Retention uses these times
-//! instead, as in Kafka.
+//! The last write times of segments. Retention goes by them if records have no timestamps, as in
+//! Kafka, and keeps what was just written.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::disk::{Disk, DiskResult};
 use crate::files::names;
 use crate::ops::SegmentSpan;
 
-/// Returns the last write times of the segments without timestamps, by base offset. A truncation by
+/// Returns the last write times of the segments with batches, by base offset. A truncation by
 /// recovery counts as a write. It happens only to segments that were written within a minute before
 /// a crash.
 pub(crate) fn written<D: Disk>(
@@ -18,7 +18,7 @@ pub(crate) fn written<D: Disk>(
     dir: &str,
     segments: &[SegmentSpan],
 ) -> DiskResult<BTreeMap<Offset, Timestamp>> {
-    let untimed = segments.iter().filter(|span| span.bytes > 0 && span.max_timestamp.0 < 0);
+    let written = segments.iter().filter(|span| span.bytes > 0);
     let file = |span: &SegmentSpan| names::file(dir, span.base, names::FileKind::Log);
-    untimed.map(|span| Ok((span.base, disk.written_at(&file(span))?))).collect()
+    written.map(|span| Ok((span.base, disk.written_at(&file(span))?))).collect()
 }

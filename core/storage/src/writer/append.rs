@@ -7,7 +7,7 @@ use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::record::batch::PREFIX_BYTES;
 
-use crate::disk::{Disk, DiskError};
+use crate::disk::{Disk, DiskError, DiskResult};
 use crate::error::ReadError;
 use crate::error::{LogDirFailure, StoreError};
 use crate::files::journal_frames::SegmentWrite;
@@ -74,7 +74,8 @@ impl<D: Disk> Store<D> {
     ) -> Result<(), StoreError> {
         self.check_usable(log)?;
         self.flush(log)?;
-        self.roll(log)?;
+        let rolled = self.roll(log);
+        self.or_full(log, rolled)?;
         if batches.is_empty() { Ok(()) } else { self.append(log, batches) }
     }
 
@@ -105,7 +106,7 @@ impl<D: Disk> Store<D> {
 
     /// Starts a new segment where the log ends, even if the first batch will begin later. A missing
     /// segment is therefore never taken for a gap.
-    fn roll(&mut self, log: LogId) -> Result<(), StoreError> {
+    pub(crate) fn roll(&mut self, log: LogId) -> DiskResult<()> {
         let generation = self.next_generation();
         let state = Arc::clone(&self.writer(log).state);
         let (dir, base) = {
@@ -117,8 +118,7 @@ impl<D: Disk> Store<D> {
             (Arc::clone(&state.dir), state.end)
         };
 
-        let made = self.create_segment(&dir, base);
-        let file = self.or_full(log, made)?;
+        let file = self.create_segment(&dir, base)?;
         self.new_file(SegmentKey { log, base, generation }, dir, file);
         let mut state = write(&state);
         if let Some(indexes) = &mut state.active().loaded {

@@ -34,6 +34,7 @@ use quipu_protocol::record::Batch;
 use crate::disk::{Disk, DiskResult};
 use crate::files::checksummed_file::remove_if_there;
 use crate::files::journal_frames::{SegmentWrite, SyncedPart, most_frame_bytes};
+use crate::files::journal_run::JournalRun;
 use crate::ops::StoreOp;
 use crate::options::StoreOptions;
 use crate::segment::file_cache::SegmentKey;
@@ -72,6 +73,9 @@ pub(crate) enum RoundKind {
 pub(crate) struct AppendJournal<F> {
     /// The number of its lane among those of the directory.
     lane: u32,
+    pub(crate) run: JournalRun,
+    /// Whether its files may have records that were deleted, also in frames that are hidden.
+    pub(crate) has_deleted_records: bool,
     /// The half that takes the next frame.
     current: Half<F>,
     /// The half that is empty, or waits for its segments to be synced.
@@ -91,12 +95,14 @@ struct Half<F> {
 }
 
 impl<F: Clone> AppendJournal<F> {
-    pub(crate) fn new(lane: u32) -> AppendJournal<F> {
+    pub(crate) fn new(lane: u32, run: JournalRun) -> AppendJournal<F> {
         let files = MOST_SYNCS as u32;
-        let half = |half: u32| Half::new(half * files..(half + 1) * files);
+        let half = |half: u32| Half::new(half * files..(half + 1) * files, run);
 
         AppendJournal {
             lane,
+            run,
+            has_deleted_records: false,
             current: half(2 * lane),
             previous: half(2 * lane + 1),
             round_bytes: BYTES_A_SEGMENT * SYNCS_A_ROUND,
@@ -277,10 +283,23 @@ impl<F: Clone> AppendJournal<F> {
         Ok(())
     }
 
+    /// Frees the hidden frames of a journal that was just emptied.
+    pub(crate) fn erase<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<()> {
+        assert!(self.halves().all(|half| half.segments.is_empty()), "its appends are synced");
+        let mut shortened = Vec::new();
+
+        for file in self.current.files.iter_mut().chain(&mut self.previous.files) {
+            shortened.extend(file.erase(disk)?);
+        }
+
+        self.has_deleted_records = false;
+        disk.sync(&shortened, &[])
+    }
+
     /// Removes the journal before an orderly stop. The caller syncs that.
     pub(crate) fn remove<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<()> {
         assert!(self.halves().all(|half| half.segments.is_empty()), "its appends are synced");
-        let removed = mem::replace(self, AppendJournal::new(self.lane));
+        let removed = mem::replace(self, AppendJournal::new(self.lane, self.run));
 
         let mut files = removed.halves().flat_map(|half| &half.files).filter(|it| it.may_exist);
         files.try_for_each(|file| remove_if_there(disk, &file.name()))
@@ -288,9 +307,9 @@ impl<F: Clone> AppendJournal<F> {
 }
 
 impl<F: Clone> Half<F> {
-    fn new(indexes: Range<u32>) -> Half<F> {
+    fn new(indexes: Range<u32>, run: JournalRun) -> Half<F> {
         // Only odd numbers, so that each file has its own name when it is kept as damaged.
-        let files = indexes.map(|index| JournalFile::new(2 * u64::from(index) + 1)).collect();
+        let files = indexes.map(|index| JournalFile::new(2 * u64::from(index) + 1, run)).collect();
 
         Half { files, bytes: 0, segments: BTreeSet::new() }
     }

@@ -20,7 +20,10 @@ impl<D: Disk> Store<D> {
     /// Makes everything durable and moves the recovery point. Returns false if the disk is full;
     /// the recovery point then stays where it was.
     pub(crate) fn checkpoint(&mut self) -> Result<bool, StoreError> {
-        if !self.options.synced || self.replacements.replace_any_in(&self.journal) {
+        if self.journal.has_deleted_records {
+            self.sync_everything()?;
+            self.journal.erase(&self.shared.disk)?;
+        } else if !self.options.synced || self.replacements.replace_any_in(&self.journal) {
             self.sync_everything()?;
         } else {
             // A start restores what is only in the journal before it looks at the recovery point.
@@ -29,7 +32,11 @@ impl<D: Disk> Store<D> {
         }
 
         self.save_damage_and_crash()?;
-        Ok(self.save_point(RunState::Running)?)
+        let has_moved = self.save_point(RunState::Running)?;
+        if has_moved {
+            self.drop_emptied_segments()?;
+        }
+        Ok(has_moved)
     }
 
     /// Writes the checkpoint of an orderly shutdown, after which a start reads no segment. Returns

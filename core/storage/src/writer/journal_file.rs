@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering::{Acquire, Release};
 
 use crate::disk::{Disk, DiskResult};
 use crate::files::journal_frames::{SegmentWrite, SyncedPart, beginning, encode};
+use crate::files::journal_run::JournalRun;
 use crate::files::names;
 
 /// A file of the journal. It is created with its first frame.
@@ -46,7 +47,7 @@ impl<F> UnsyncedFrame<F> {
 }
 
 impl<F: Clone> JournalFile<F> {
-    pub(crate) fn new(number: u64) -> JournalFile<F> {
+    pub(crate) fn new(number: u64, run: JournalRun) -> JournalFile<F> {
         JournalFile {
             number,
             file: None,
@@ -54,7 +55,7 @@ impl<F: Clone> JournalFile<F> {
             length: 0,
             end: 0,
             last_frame: 0,
-            generation: 1,
+            generation: run.first_generation(),
             has_appends: false,
             is_synced: Arc::new(AtomicBool::new(true)),
         }
@@ -131,6 +132,17 @@ impl<F: Clone> JournalFile<F> {
 
         disk.write_at(&file, 0, &[frame])?;
         Ok(Some(self.unsynced(file)))
+    }
+
+    /// Truncates an emptied file after its first frame. Returns the file if it must be synced.
+    pub(crate) fn erase<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<Option<F>> {
+        let Some(file) = self.file.as_ref().filter(|_| self.length > self.end) else {
+            return Ok(None);
+        };
+
+        disk.set_len(file, self.end)?;
+        self.length = self.end;
+        Ok(Some(file.clone()))
     }
 
     fn unsynced(&self, file: F) -> UnsyncedFrame<F> {

@@ -81,7 +81,7 @@ impl<D: Disk> Store<D> {
             election: self.election.take_if(|_| has_metadata),
             placements: self.placements.take_if(|_| has_metadata),
             failure: Arc::clone(&self.failure),
-            journal: AppendJournal::new(number),
+            journal: AppendJournal::new(number, self.journal.run),
             synced_ends: Arc::clone(&self.synced_ends),
             last_generation: self.last_generation,
             lost_tail: self.lost_tail,

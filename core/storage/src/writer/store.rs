@@ -9,6 +9,7 @@ use crate::compaction::cleaner::Cleaner;
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::error::{LogDirFailure, StoreError};
 use crate::files::election::ElectionFile;
+use crate::files::journal_run::JournalRun;
 use crate::files::placements::PlacementFile;
 use crate::files::synced_ends::SyncedEnds;
 use crate::lanes::FIRST_LANE;
@@ -42,6 +43,8 @@ pub struct Store<D: Disk> {
     /// Logs for which the disk was full or no file could be opened. They stay here until they are
     /// truncated.
     pub(crate) full: BTreeSet<LogId>,
+    /// Logs whose last segment has only deleted records. The next checkpoint removes it.
+    pub(crate) emptied: BTreeSet<LogId>,
     /// The error of the disk, once it has failed. It stays set until the process ends.
     pub(crate) failure: Arc<OnceLock<LogDirFailure>>,
     pub(crate) round: Round<D>,
@@ -93,10 +96,11 @@ impl<D: Disk> Store<D> {
             logs: BTreeMap::new(),
             outdated: BTreeMap::new(),
             full: BTreeSet::new(),
+            emptied: BTreeSet::new(),
             failure: Arc::default(),
             round: Round::new(),
             unsynced: UnsyncedSegments::default(),
-            journal: AppendJournal::new(0),
+            journal: AppendJournal::new(0, JournalRun::default()),
             last_round: RoundKind::Other,
             deletions: PendingDeletions::default(),
             replacements: Replacements::default(),

@@ -1,5 +1,8 @@
 //! Trimming logs. The segments below the new start offsets of all logs in a round are removed after
 //! one shared sync.
+//!
+//! The last batch of a log goes only after the next recovery point. Until then, nothing else shows the
+//! leader epoch in which the log ends.
 
 use quipu_protocol::ids::{LogId, Offset};
 
@@ -32,36 +35,85 @@ impl<D: Disk> Store<D> {
         }
 
         let writer = self.writer(log);
-        let below = {
-            let mut state = write(&writer.state);
-            assert!(start <= state.end, "{log:?} is trimmed to {start}, it ends at {}", state.end);
-            if start <= state.start {
-                return Ok(());
-            }
+        let mut state = write(&writer.state);
+        assert!(start <= state.end, "{log:?} is trimmed to {start}, it ends at {}", state.end);
 
+        if start > state.start {
             state.start = start;
             LogState::trim_epochs(&mut state.epochs, start);
+            writer.epochs_changed = true;
+        }
 
-            // If the disk was too full for a producer snapshot, the producers can be recovered only
-            // from the batches.
-            let needed = writer.producers.replay_from.map_or(start, |from| from.min(start));
-            let keep = state.segment_of(needed);
-            let below: Vec<SegmentView> = (0..keep).map(|i| state.view(log, i)).collect();
+        let last_offset = Offset(state.end.0 - 1);
+        let is_emptied = state.start == state.end && state.segments[0].span.bytes > 0;
+        let below = state.start.min(last_offset);
+        drop(state);
 
-            state.segments.drain(..keep);
-            let first = state.segments[0].span.base;
-            state.aborted = state.aborted.split_off(&first);
-            below
-        };
+        let has_dropped = self.drop_segments(log, below)?;
+        if log != LogId::METADATA {
+            self.emptied.extend(is_emptied.then_some(log));
+            self.journal.has_deleted_records |= is_emptied || has_dropped;
+        }
+        Ok(())
+    }
 
-        writer.epochs_changed = true;
-        self.round.trimmed.extend(below);
+    /// Removes the last segments of the logs that have no records left, after a new recovery point.
+    pub(crate) fn drop_emptied_segments(&mut self) -> Result<(), StoreError> {
+        for log in std::mem::take(&mut self.emptied) {
+            if !self.is_emptied(log) {
+                continue;
+            }
+
+            match self.roll(log) {
+                Err(error) if error.is_shortage() => drop(self.emptied.insert(log)),
+                rolled => {
+                    rolled?;
+                    let end = read(&self.writer(log).state).end;
+                    self.drop_segments(log, end)?;
+                }
+            }
+
+            if self.round.segments_written.len() >= self.options.max_open_files {
+                self.sync_round()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a log is in use, and still has no records.
+    fn is_emptied(&self, log: LogId) -> bool {
+        let Some(writer) = self.logs.get(&log) else { return false };
+        let state = read(&writer.state);
+        let is_usable = state.offline.is_none()
+            && writer.pending_reset.is_none()
+            && writer.fills_to.is_none()
+            && !self.outdated.contains_key(&log);
+
+        is_usable && state.start == state.end
+    }
+
+    /// Takes the segments out of a log that end at or before `below`. Returns whether there were any.
+    fn drop_segments(&mut self, log: LogId, below: Offset) -> Result<bool, StoreError> {
+        let writer = self.writer(log);
+        let mut state = write(&writer.state);
+
+        // If the disk was too full for a producer snapshot, the producers can be recovered only
+        // from the batches.
+        let needed = writer.producers.replay_from.map_or(below, |from| from.min(below));
+        let keep = state.segment_of(needed);
+        let dropped: Vec<SegmentView> = (0..keep).map(|i| state.view(log, i)).collect();
+
+        state.segments.drain(..keep);
+        let first = state.segments[0].span.base;
+        state.aborted = state.aborted.split_off(&first);
+        drop(state);
+        self.round.trimmed.extend(dropped);
 
         // Each producer snapshot stays open until it is synced.
         if self.holds_many_files() {
             self.remove_trimmed()?;
         }
-        Ok(())
+        Ok(keep > 0)
     }
 
     /// Removes the segments that were trimmed. First syncs what remains of their logs: the

@@ -11,7 +11,7 @@ use std::fs::{self, DirEntry, File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -43,6 +43,8 @@ pub struct RealDisk {
     root: Arc<PathBuf>,
     pool: Arc<SyncPool>,
     replaced: ReplacedFiles,
+    /// The first failed sync. Linux may not report it again to a file that is opened later.
+    failed_sync: Arc<OnceLock<DiskError>>,
 }
 
 /// An open file, with its path for error messages.
@@ -59,8 +61,9 @@ impl RealDisk {
     /// Uses an existing directory. Its syncs may open so many files at once.
     pub fn new(root: PathBuf, sync_descriptors: usize) -> RealDisk {
         let pool = Arc::new(SyncPool::new(sync_descriptors));
+        let replaced = ReplacedFiles::default();
 
-        RealDisk { root: Arc::new(root), pool, replaced: ReplacedFiles::default() }
+        RealDisk { root: Arc::new(root), pool, replaced, failed_sync: Arc::default() }
     }
 
     /// Returns the full path of a file. Paths come from the storage, never directly from a client.
@@ -154,7 +157,7 @@ impl Disk for RealDisk {
         (changed != written).then_some(changed)
     }
 
-    fn sync(&self, files: &[RealFile], dirs: &[&str]) -> DiskResult<()> {
+    fn sync_on_device(&self, files: &[RealFile], dirs: &[&str]) -> DiskResult<()> {
         if test_mode::skips_syncs() {
             return Ok(());
         }
@@ -163,7 +166,10 @@ impl Disk for RealDisk {
         let dirs = dirs.iter().map(|dir| Target::Directory(self.at(dir)));
         // Files first: on ext4, the commit that a file's sync causes also contains the entries of
         // the directories.
-        self.pool.sync_all(files.chain(dirs))
+        if let Err(error) = self.pool.sync_all(files.chain(dirs)) {
+            self.failed_sync.get_or_init(|| error);
+        }
+        self.failed_sync.get().cloned().map_or(Ok(()), Err)
     }
 
     fn create_dir(&self, path: &str) -> DiskResult<()> {

@@ -17,6 +17,7 @@ pub mod compaction_needs_two_segments;
 pub mod controller_needs_majority;
 pub mod dead_letters_arrive;
 pub mod deletions_reach_the_isr;
+pub mod expired_records_are_gone;
 pub mod failed_disk_acknowledges_nothing;
 pub mod fetch_max_wait;
 pub mod fetches_begin_at_their_offset;

@@ -1,5 +1,9 @@
 //! S23: records are removed from the start of a log only by DeleteRecords, or by retention when
 //! they are too old or too many.
+//!
+//! A retention that a topic only inherits keeps a record for a day after its append, and a step of
+//! the clock ages nothing for a day. No run is that long, so such a topic deletes nothing by age,
+//! whatever its timestamps and the clocks show.
 
 use std::collections::BTreeMap;
 
@@ -49,6 +53,13 @@ impl Keep {
             age_ms: Some(number("retention.ms").unwrap_or(604_800_000)).filter(|ms| *ms >= 0),
             bytes: number("retention.bytes").and_then(|bytes| u64::try_from(bytes).ok()),
         }
+    }
+
+    /// Returns the limits for records that were written in this run.
+    fn in_one_run(topic: &Topic) -> Keep {
+        let keep = Keep::of(topic);
+
+        Keep { age_ms: keep.age_ms.filter(|_| topic.configs.contains_key("retention.ms")), ..keep }
     }
 
     /// Returns whether retention may remove a batch from a log of some size.
@@ -122,7 +133,7 @@ impl Claim for RetentionAndDeleteRecords {
                 .take_while(|batch| batch.base < high)
                 .map(|batch| at_most(batch, known.compacted))
                 .collect();
-            removed(Keep::of(topic), scene.now.wall.0, &batches, start)
+            removed(Keep::in_one_run(topic), scene.now.wall.0, &batches, start)
                 .map_err(|why| format!("{}-{}: {why}", topic.name, log.partition))?;
         }
         Ok(())

@@ -10,6 +10,7 @@ use super::dense::{
 use super::fault_bursts::{Variety, draw_bursts};
 use super::outages::draw_outage;
 use super::retention_races::draw_retention_race;
+use super::slips::draw_slip;
 use super::{Allowed, set};
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::load_bursts::between;
@@ -34,10 +35,12 @@ pub(crate) fn draw_narrow(seed: u64, count: usize) -> Plan {
         guests: rng.percent(ALLOWED_PERCENT),
     };
 
-    let plan = match count {
+    let mut plan = match count {
         1 => draw_single(seed, rng, allows),
         _ => draw_cluster(seed, rng, allows, count),
     };
+
+    draw_slip(&mut plan);
     Plan { ends_early: true, ..plan }
 }
 

@@ -109,6 +109,7 @@ impl Node {
         };
         // A start would restore from the journal what a scenario has damaged.
         let options = StoreOptions { ahead_bytes: 0, ..StoreOptions::default() };
+        self.disk.set_clock(self.now().wall);
         let opened = Store::open(self.disk.clone(), options, &fresh, self.now().wall);
         let (store, mut found) = opened.map_err(|why| why.to_string())?;
         // The disks of scenarios sync everything, or claims would rightly fail. A broker with

@@ -1,5 +1,7 @@
 //! Starts a broker, with its own configs or with a list of voters that lacks one.
 
+use std::sync::Arc;
+
 use quipu_base::config::{BrokerConfig, Durability};
 use quipu_membership::StartOptions;
 use quipu_metadata::cluster::features::FeatureLevel;
@@ -13,13 +15,15 @@ use crate::plan::settings;
 use crate::rng::Rng;
 use crate::world::process::Process;
 
-/// The flags with which an operator starts a broker.
+/// The flags and files with which an operator starts a broker.
 #[derive(Default)]
 pub(in crate::world) struct Flags {
     pub(in crate::world) recover_quorum: bool,
     /// This one is dropped after a start that succeeds.
     pub(in crate::world) restored: bool,
     pub(in crate::world) salvage: Vec<String>,
+    /// Files of an earlier copy that the next start finds beside its own, by path.
+    leftovers: Vec<(String, Arc<Vec<u8>>)>,
 }
 
 impl Server {
@@ -65,6 +69,8 @@ impl Server {
             false => FeatureLevel::NEWEST,
         };
         let options = self.store_options(&config);
+        self.disk.set_clock(now.wall);
+        self.put_back_leftovers();
         around.watch.starting(self.id, &self.disk);
         let count = config.settings().log_dirs().len() as u32;
         let (first, further) = self.volumes.mount(&self.disk, count, self.directory());
@@ -94,6 +100,23 @@ impl Server {
             Some(Process { broker, claims, runs_apart: leaves_out.is_some(), ..process });
         self.step(around, [Input::Wake]);
         Started::Up
+    }
+
+    /// Copies the files of the append journal, as the first of two passes of `rsync` does.
+    pub(in crate::world) fn copy_journal(&mut self) {
+        let files = self.disk.all_files().into_iter();
+
+        self.flags.leftovers =
+            files.filter(|(path, _)| path.contains("/append-journal-")).collect();
+    }
+
+    /// Adds the files of that pass that the second one has not replaced.
+    fn put_back_leftovers(&mut self) {
+        for (path, bytes) in std::mem::take(&mut self.flags.leftovers) {
+            if self.disk.held(&path).is_none() {
+                self.disk.put(&path, &bytes);
+            }
+        }
     }
 
     /// Returns the options of the broker's storage.

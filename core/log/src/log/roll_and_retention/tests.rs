@@ -19,7 +19,7 @@ fn segments(sizes_and_times: &[(u64, i64)]) -> Segments {
 }
 
 fn keep(age_ms: Option<i64>, bytes: Option<u64>) -> Retention {
-    Retention { age_ms, bytes }
+    Retention { age_ms, bytes, ..Retention::default() }
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn what_is_cut_off_before_it_was_durable_is_as_if_it_had_never_been() {
             .map(|at| s.append(Offset(at), &header(at, 10 - at), 100, roll_params, Timestamp(0)));
         assert_eq!(
             again.filter(|rolled| *rolled).count(),
-            s.segments.len() - wanted.segments.len()
+            s.segments.len() - wanted.segments.len() + usize::from(wanted.must_roll)
         );
         assert_eq!(s.segments, states[5].segments, "{flushed} {cut}");
     }
@@ -206,4 +206,66 @@ fn segment_is_rolled_after_so_many_markers_that_their_index_stays_small() {
 fn a_clock_that_jumps_back_expires_nothing() {
     let s = segments(&[(100, 9_000)]);
     assert_eq!(s.expired(keep(Some(5), None), Timestamp(i64::MIN), Offset(10)), None);
+}
+
+/// Returns a segment with one batch of this timestamp, which was written at `written_at`.
+fn written(timestamp: i64, written_at: i64) -> Segments {
+    let mut segments = Segments::empty();
+    let never = RollParams { bytes: u64::MAX, age_ms: i64::MAX };
+
+    segments.append(Offset(0), &header(0, timestamp), 100, never, Timestamp(written_at));
+    segments
+}
+
+fn is_expired(segments: &Segments, keep: Retention, now: i64) -> bool {
+    segments.expired(keep, Timestamp(now), Offset(1)).is_some()
+}
+
+#[test]
+fn old_records_stay_for_a_while_after_their_write_if_the_limits_say_so() {
+    let replayed = written(5, 10_000);
+    let inherited = Retention { stay_ms: Some(100), ..keep(Some(700), None) };
+
+    assert!(is_expired(&replayed, keep(Some(700), None), 10_000));
+    assert!(!is_expired(&replayed, inherited, 10_099));
+    assert!(is_expired(&replayed, inherited, 10_100));
+    assert!(is_expired(&replayed, Retention { bytes: Some(0), ..inherited }, 10_000));
+}
+
+#[test]
+fn step_of_the_clock_ages_nothing_and_keeps_nothing_that_is_old_without_it() {
+    let clock_step = ClockStep { skipped_ms: 9_000, at: Timestamp(10_000) };
+    let keep = Retention { clock_step, ..keep(Some(700), None) };
+
+    // Written before the step, after it by a producer without the step, and by one with it.
+    for (timestamp, written_at) in [(1_000, 1_000 - 1), (1_000, 10_000), (10_000, 10_000)] {
+        let segments = written(timestamp, written_at);
+
+        assert!(!is_expired(&segments, keep, 10_699), "{timestamp}, {written_at}");
+        assert!(is_expired(&segments, keep, 10_701), "{timestamp}, {written_at}");
+    }
+}
+
+#[test]
+fn trickle_of_old_records_does_not_keep_the_active_segment() {
+    let inherited = Retention { stay_ms: Some(100), ..keep(Some(700), None) };
+    let never = RollParams { bytes: u64::MAX, age_ms: i64::MAX };
+    let mut segments = written(5, 10_000);
+
+    for (at, now, rolls) in [(1, 10_090, false), (2, 10_180, true)] {
+        segments.review_writes(inherited, Timestamp(now));
+        let has_rolled = segments.append(Offset(at), &header(at, 5), 100, never, Timestamp(now));
+        assert_eq!(has_rolled, rolls);
+    }
+    assert_eq!(segments.expired(inherited, Timestamp(10_190), Offset(3)), Some(Offset(2)));
+}
+
+#[test]
+fn write_by_a_clock_that_was_ahead_counts_from_its_correction() {
+    let inherited = Retention { stay_ms: Some(100), ..keep(Some(700), None) };
+    let mut segments = written(5, 900_000);
+
+    segments.review_writes(inherited, Timestamp(10_000));
+    assert!(!is_expired(&segments, inherited, 10_099));
+    assert!(is_expired(&segments, inherited, 10_100));
 }
