@@ -74,8 +74,6 @@ spec:
             - {name: QUIPU_PEER_LISTEN, value: ":9192"}
             - name: QUIPU_CONTROLLER_QUORUM_VOTERS
               value: 0@quipu-0.$(DOMAIN):9192,1@quipu-1.$(DOMAIN):9192,2@quipu-2.$(DOMAIN):9192
-            - {name: QUIPU_DEFAULT_REPLICATION_FACTOR, value: "3"}
-            - {name: QUIPU_MIN_INSYNC_REPLICAS, value: "2"}
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: peers, containerPort: 9192}

@@ -330,16 +330,6 @@ groups:
           action: >-
             Set the clocks of all machines, for example with NTP. `quipu cluster health` has the details.
 
-      - alert: QuipuAclsIgnored
-        expr: quipu_problems{job="quipu",code="acls_ignored"} > 0
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          health: acls_ignored
-          summary: "A broker ignores the ACLs that the others enforce ({{ $labels.instance }})."
-          action: >-
-            Restart it with authorizer.class.name and super.users. `quipu cluster health` has the details.
-
       - alert: QuipuTooFewBrokers
         expr: max by (job) (quipu_problems{job="quipu",code="too_few_brokers"}) > 0
         for: 5m

@@ -68,7 +68,7 @@ def measure(args: argparse.Namespace, work: pathlib.Path) -> Rows:
 
 def broker(args: argparse.Namespace, work: pathlib.Path, prefix: str, settings: list[str]) -> Quipu:
     brisk = ["remote.log.manager.task.interval.ms=200", "quipu.remote.delete.delay.ms=0"]
-    store = [f"quipu.remote.storage.url=s3://{BUCKET}/{prefix}", *brisk]
+    store = [f"quipu.remote.storage.url=s3://{BUCKET}/{prefix}", "quipu.remote.upload.interval.ms=-1", *brisk]
     return Quipu(args.binary, work / "data", 1, durable=True, settings=store + settings)
 
 

@@ -98,7 +98,8 @@ def test_defaults_are_for_production(everything):
     brokers = everything["StatefulSet/quipu"]["spec"]
     properties = server_properties(everything)
 
-    assert (brokers["replicas"], properties["default.replication.factor"], properties["min.insync.replicas"]) == (4, "3", "2")
+    assert brokers["replicas"] == 4
+    assert not [name for name in properties if "replica" in name], "the brokers' defaults apply"
     assert set(brokers["persistentVolumeClaimRetentionPolicy"].values()) == {"Retain"}
     assert everything["PodDisruptionBudget/quipu"]["spec"]["maxUnavailable"] == 1
 

@@ -21,8 +21,6 @@ HEALTH_S = 180
 COMMAND_S = 600
 
 SETTINGS = [
-    "default.replication.factor=3",
-    "min.insync.replicas=2",
     "auto.create.topics.enable=false",
     "quipu.peer.tls=require",
     "quipu.http.tls=true",

@@ -16,6 +16,7 @@ COMPACTED = ["cleanup.policy=compact", "segment.ms=200", "min.cleanable.dirty.ra
 YEAR_MS = 365 * 86_400_000
 ANY_TIMESTAMP = f"message.timestamp.after.max.ms={2 * YEAR_MS}"
 COPIES = "quipu.remote.upload.interval.ms=1500"
+NO_COPIES = "quipu.remote.upload.interval.ms=-1"
 URL = "quipu.remote.storage.url"
 BRISK = [
     "remote.log.manager.task.interval.ms=200",
@@ -79,8 +80,12 @@ class Cluster(Layout):
         self.processes[node] = Process(command, self.home / f"{node}.log")
 
     def start(self, *ids, more=()):
+        # A new cluster makes copies only in the tests that set an interval.
+        is_new = not any((self.home / str(node)).exists() for node in range(1, self.count + 1))
+        settings = [NO_COPIES, *self.settings] if is_new else self.settings
+
         for node in ids or range(1, self.count + 1):
-            self.launch(node, [*self.serve(BINARY, node, self.settings), *more])
+            self.launch(node, [*self.serve(BINARY, node, settings), *more])
         return self.wait_until_up()
 
     def wait_until_up(self):

@@ -41,7 +41,7 @@ def test_a_take_over_keeps_what_was_tiered_after_the_copies_ended(bucket, cluste
     old.fill("t", range(100))
     wait_for_copy(old, t=100)
 
-    old.configure("quipu.remote.upload.interval.ms", None)
+    old.configure("quipu.remote.upload.interval.ms", -1)
     old.restart().fill("t", range(100, 1000))
     until(lambda: old.local_start("t") > 890)
     old.lose_disk(1)

@@ -10,14 +10,14 @@ from restores import LACKING, dry_run, wait_for_copy
 INTERVAL = "quipu.remote.upload.interval.ms"
 
 
-def test_the_interval_ends_only_when_no_broker_has_it(bucket, clusters):
+def test_the_interval_ends_only_when_all_brokers_switch_it_off(bucket, clusters):
     cluster = clusters(3, bucket.url, COPIES).start()
     cluster.create("t", [])
     cluster.fill("t", range(100))
     wait_for_copy(cluster, t=100)
 
     node = cluster.preferred_leader("t")
-    cluster.configure(INTERVAL, None)
+    cluster.configure(INTERVAL, -1)
     cluster.restart(node).elect_preferred_leader("t")
     until(lambda: f"not set on broker {node}" in cluster.health())
 

@@ -120,7 +120,7 @@ def test_a_time_before_the_last_compaction_gets_a_warning(bucket, clusters):
     until(is_warned)
 
 
-def test_a_restore_warns_that_the_authorizer_is_not_restored(bucket, clusters):
+def test_a_restore_names_the_authorizer_of_the_old_brokers(bucket, clusters):
     authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
     cluster = clusters(1, bucket.url, COPIES, authorizer, "super.users=User:ANONYMOUS").start()
 

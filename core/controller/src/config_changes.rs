@@ -4,6 +4,7 @@
 use quipu_base::config::group_protocols::Protocol;
 use quipu_base::config::group_table::DEAD_LETTER_TOPIC;
 use quipu_base::config::listener_security::split_store_config;
+use quipu_base::config::topic_defaults::MIN_ISR;
 use quipu_base::config::{
     AlterOp, Unalterable, alter_broker, alter_topic, validate_overrides, validate_tiering_change,
 };
@@ -26,9 +27,6 @@ use quipu_step::request_context::RequestContext;
 
 use crate::config_limits::Added;
 use crate::{ActiveController, activation, config_limits, config_subscriptions};
-
-/// The config for how many replicas must be in sync.
-const MIN_ISR: &str = "min.insync.replicas";
 
 /// One alteration: the config name, the operation, and its value.
 type Alteration<'a> = (&'a str, AlterOp, Option<&'a str>);

@@ -27,7 +27,7 @@ impl ActiveController {
             metadata.draft().record_reported(by, &config.name, config.value.clone())
         {
             decide(metadata, self, step, vec![record]);
-            replication_factor::extend_internal_topics(metadata, self, step);
+            replication_factor::extend_topics(metadata, self, step);
         }
         true
     }

@@ -2,6 +2,7 @@
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::balancer::state::BalancerRecord;
+use quipu_metadata::cluster::elect_leaders::settle_eligible;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::registered_broker::NO_MARK;
@@ -55,6 +56,10 @@ pub(crate) fn raise_if_supported(
     {
         step.info(format!("every broker supports feature level {level}: it is raised from {now}"));
         decide(metadata, controller, step, vec![MetadataRecord::FeatureLevelRaised { level }]);
+
+        // A partition that is getting more replicas may need fewer in sync from now on.
+        let settled = settle_eligible(&controller.view(metadata));
+        decide(metadata, controller, step, settled);
     }
 }
 

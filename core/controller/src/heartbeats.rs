@@ -50,7 +50,12 @@ pub(crate) fn heartbeat(
 
             if joins {
                 regrowth::allow_voters(metadata, controller, step);
-                replication_factor::extend_internal_topics(metadata, controller, step);
+            }
+
+            // The controller's own heartbeat is the timer for topics that had to wait.
+            let waits = controller.active.as_ref().is_some_and(|active| active.extends_later);
+            if joins || waits && from == metadata.me() {
+                replication_factor::extend_topics(metadata, controller, step);
             }
 
             voter_upkeep::give_back_vote(metadata, controller, node, step, from);

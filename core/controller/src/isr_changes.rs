@@ -46,7 +46,7 @@ pub(crate) fn decide_isr(
 
     decide(metadata, controller, step, records);
     if controller.active.as_ref().is_some_and(|active| active.extends_later) {
-        replication_factor::extend_internal_topics(metadata, controller, step);
+        replication_factor::extend_topics(metadata, controller, step);
     }
 
     if !refused.is_empty() {

@@ -56,7 +56,7 @@ impl ActiveController {
                 isr_changes::decide_isr(metadata, self, step, from, run, proposals)
             }
             ToController::Topics(names) => {
-                let shape = TopicShape::of(metadata.config());
+                let shape = TopicShape::of(metadata);
                 topic_creation::make_topics(metadata, self, node, step, &names, shape)
             }
             ToController::ShapedTopics(names, shape) => {

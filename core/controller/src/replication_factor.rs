@@ -1,12 +1,14 @@
-//! The replication factor of automatically created topics, and more replicas for internal and
-//! restored topics after the cluster has grown.
+//! The replication factor of automatically created topics, and more replicas for internal topics,
+//! restored ones and those with the default factor after the cluster has grown.
 
 use std::collections::BTreeMap;
 
 use quipu_base::config::cordon::CORDONED_LOG_DIRS;
+use quipu_base::config::topic_defaults::{DEFAULT_FACTOR, REPLICAS};
 use quipu_base::topic_names;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::default_replicas::BY_CLUSTER_SIZE;
 use quipu_metadata::cluster::leader_selection::Target;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_metadata::cluster::records::MetadataRecord;
@@ -19,9 +21,6 @@ use quipu_step::step_context::StepContext;
 
 use crate::decide::decide;
 use crate::{ActiveController, NodeView};
-
-/// The configs for the replication factors of ordinary topics and of the internal ones.
-pub(crate) const DEFAULT_FACTOR: &str = "default.replication.factor";
 
 /// The config with the replication factor of `__consumer_offsets`.
 pub const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
@@ -70,10 +69,15 @@ pub(crate) fn factor_on_first_use(
 
     let is_configured =
         config == DEFAULT_FACTOR || metadata.config().settings().get(config).is_some();
-    let wanted = if is_configured { factor } else { factor.min(expected) };
+    let wanted = match factor {
+        BY_CLUSTER_SIZE => expected.min(REPLICAS as i16),
+        _ if is_configured => factor,
+        _ => factor.min(expected),
+    };
     if wanted <= registered {
-        return Ok(wanted);
+        return Ok(if factor == BY_CLUSTER_SIZE { factor } else { wanted });
     }
+
     let remedy = match nodes.keys().any(|id| image.is_cordoned(*id)) {
         true => " and not cordoned: start more brokers, or remove cordoned.log.dirs",
         false => ": start the other brokers",
@@ -98,13 +102,13 @@ pub(crate) fn extend_after_cordon(
     if metadata.is_alone() {
         decide(metadata, controller, step, cordon_checks::own_reports(metadata));
     } else if controller.is_active() {
-        extend_internal_topics(metadata, controller, step);
+        extend_topics(metadata, controller, step);
     }
 }
 
-/// Adds replicas to the partitions of internal topics when a new broker makes that possible, as
-/// after the first broker of a cluster has created them alone.
-pub(crate) fn extend_internal_topics(
+/// Adds replicas to the topics that want more when a new broker makes that possible, as after the
+/// first broker of a cluster has created them alone.
+pub(crate) fn extend_topics(
     metadata: &mut Metadata,
     controller: &mut ActiveController,
     step: &mut StepContext,
@@ -133,14 +137,14 @@ pub(crate) fn extend_internal_topics(
         }
     }
 
-    extends_later |= extend_restored_topics(metadata, controller, step);
+    extends_later |= extend_to_wanted_factors(metadata, controller, step);
     if let Some(active) = &mut controller.active {
         active.extends_later = extends_later;
     }
 }
 
-/// Gives restored topics their former replication factors. Returns whether some have to wait.
-fn extend_restored_topics(
+/// Gives topics the replication factors that the metadata notes for them. Returns whether some have to wait.
+fn extend_to_wanted_factors(
     metadata: &mut Metadata,
     controller: &mut ActiveController,
     step: &mut StepContext,
@@ -167,7 +171,7 @@ fn extend_restored_topics(
 }
 
 /// Returns the changes that give a topic's partitions more replicas, and whether some have to
-/// wait for a reassignment that is in progress.
+/// wait for a leader, or for a reassignment that is in progress.
 fn more_replicas(
     metadata: &Metadata,
     controller: &ActiveController,
@@ -190,10 +194,13 @@ fn more_replicas(
     for (partition, state) in topic.partitions.iter().enumerate() {
         let cordoned = state.replicas.iter().filter(|id| view.image.is_cordoned(**id)).count();
         let wanted = factor.min(load.len() + cordoned);
-        if state.replicas.len() >= wanted || state.leader.is_none() {
+        if state.replicas.len() >= wanted {
             continue;
         }
-        if state.is_reassigning() || records.len() >= metadata.bounds().extensions_at_once {
+        if state.leader.is_none()
+            || state.is_reassigning()
+            || records.len() >= metadata.bounds().extensions_at_once
+        {
             waits = true;
             continue;
         }

@@ -9,6 +9,7 @@ use quipu_metadata::cluster::creation_limits::MAX_PARTITIONS;
 use quipu_metadata::cluster::elect_leaders::{elect_leaderless, settle_eligible};
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::records::{ConfigOwner, MetadataRecord};
+use quipu_metadata::cluster::remembered_settings::CopiesWouldEnd;
 use quipu_protocol::ids::BrokerId;
 use quipu_step::peer::known_peers::MAX_REMEMBERED;
 use quipu_step::step_context::StepContext;
@@ -29,6 +30,8 @@ pub(crate) enum JoinRefusal {
         .0.join("; ")
     )]
     ProtectsLess(Vec<String>),
+    #[error("{0}.")]
+    CopiesWouldEnd(#[from] CopiesWouldEnd),
 }
 
 /// Handles the settings of a broker. Those of a new run wait for its registration.
@@ -67,6 +70,10 @@ pub(crate) fn admit(
     let offered = controller.active.as_ref().and_then(|it| it.offered_settings.get(&broker));
     let offered = offered.filter(|(run, _)| *run == request.incarnation).map(|(_, it)| it.clone());
 
+    if let Some(settings) = &offered {
+        image.check_copies_go_on(broker, settings)?;
+    }
+
     // The first voters form the cluster together, and a known directory may be in a rolling change.
     let known = image.brokers().get(&broker);
     let is_member = image.voters().get(&broker) == Some(&request.directory)
@@ -75,7 +82,9 @@ pub(crate) fn admit(
         return Ok(offered.and_then(|settings| change(image, broker, Some(settings))));
     }
 
-    let settings = BrokerSettings { inherits: true, ..offered.ok_or(JoinRefusal::NotReported)? };
+    let offered = offered.ok_or(JoinRefusal::NotReported)?;
+    let earlier = image.safeguards().settings.of(broker);
+    let settings = BrokerSettings { inherits: true, ..offered.remembering(earlier) };
     if image
         .safeguards()
         .settings
@@ -93,16 +102,14 @@ pub(crate) fn admit(
     Ok(Some(MetadataRecord::SettingsReported(broker, Some(settings.into()))))
 }
 
-/// Returns the record for the settings of a standalone broker, if they have changed. They are stored only
-/// for manifests, and once they have been.
+/// Returns the record for the settings of a standalone broker, if they have changed. The first one is
+/// written only for a manifest, or if there is something to remember.
 pub(crate) fn of_standalone(metadata: &Metadata) -> Option<MetadataRecord> {
     let cluster = &metadata.draft().safeguards().settings;
-    let earlier = cluster.of(metadata.me());
     let own = BrokerSettings::new(metadata.config(), metadata.endpoints());
-    let own = earlier.into_iter().fold(own, BrokerSettings::after);
 
-    let is_news = Some(&own) != earlier && (own.remote_storage.is_some() || !cluster.is_empty());
-    is_news.then(|| MetadataRecord::SettingsReported(metadata.me(), Some(own.into())))
+    let is_needed = !cluster.is_empty() || own.remote_storage.is_some() || own.is_memorable();
+    change(metadata.draft(), metadata.me(), Some(own)).filter(|_| is_needed)
 }
 
 /// Follows a committed change of the cluster's defaults, such as a lower `min.insync.replicas`.
@@ -147,10 +154,7 @@ fn change(
     settings: Option<BrokerSettings>,
 ) -> Option<MetadataRecord> {
     let earlier = image.safeguards().settings.of(broker);
-    let settings = match (settings, earlier) {
-        (Some(settings), Some(earlier)) => Some(settings.after(earlier)),
-        (settings, _) => settings,
-    };
+    let settings = settings.map(|it| image.settings_to_record(broker, it));
 
     let is_news = settings.as_ref() != earlier;
     is_news.then(|| MetadataRecord::SettingsReported(broker, settings.map(Box::new)))

@@ -1,6 +1,7 @@
 //! Decisions about new topics, also on first use and for the coordinators.
 
 use quipu_base::config::topic::validate_topic;
+use quipu_base::config::topic_defaults::DEFAULT_FACTOR;
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_metadata::cluster::api_error::ApiError;
@@ -16,7 +17,7 @@ use quipu_step::step_context::StepContext;
 
 use crate::decide::decide;
 use crate::replication_factor::{
-    DEFAULT_FACTOR, OFFSETS_FACTOR, SHARES_FACTOR, TRANSACTIONS_FACTOR, factor_on_first_use,
+    OFFSETS_FACTOR, SHARES_FACTOR, TRANSACTIONS_FACTOR, factor_on_first_use,
 };
 use crate::{ActiveController, Event, NodeView};
 

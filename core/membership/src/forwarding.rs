@@ -351,7 +351,7 @@ impl Membership {
             let names = wanted.into_iter().take(TOPICS_AT_ONCE).collect();
             let message = match self.metadata_log.known_controller() {
                 Some(id) if metadata.is_controller_only(id) => {
-                    ToController::ShapedTopics(names, TopicShape::of(metadata.config()))
+                    ToController::ShapedTopics(names, TopicShape::of(metadata))
                 }
                 _ => ToController::Topics(names),
             };

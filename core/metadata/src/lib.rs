@@ -29,6 +29,7 @@ use crate::cache::phase::Phase;
 use crate::cache::state_topic::StateTopic;
 use crate::cache::topic_changes::TopicChanges;
 use crate::cluster::controller_images::Images;
+use crate::cluster::default_replicas::MinIsrRule;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::{Configs, MetadataImage};
 use crate::cluster::log_comparison::MetadataPosition;
@@ -69,7 +70,7 @@ pub struct Metadata {
     /// The broker has all ACLs that were committed before this time. A standalone broker needs no
     /// lease.
     acl_lease: Option<Instant>,
-    /// The warnings about altered configs without effect that were logged last.
+    /// The warnings about ignored and remembered configs that were logged last.
     left_out: BTreeSet<String>,
     /// Whether a broker has not reported its defaults for topics. One that has not run since an
     /// upgrade may have none.
@@ -393,9 +394,15 @@ impl Metadata {
 
     /// Returns the `min.insync.replicas` that applies to a partition.
     pub fn min_isr(&self, log: LogId) -> MinIsr {
-        let min_isr = MinIsr::of(self.topic_config(log.topic));
-        let held = self.image().partition(log).filter(|state| !state.elr.is_empty());
-        held.map_or(min_isr, |state| min_isr.with_eligible_leaders(state.isr.len()))
+        let Some(state) = self.image().partition(log) else { return MinIsr::new(1) };
+        let min_isr = self.min_isr_rule(log.topic).of_partition(state);
+
+        if state.elr.is_empty() { min_isr } else { min_isr.with_eligible_leaders(state.isr.len()) }
+    }
+
+    /// Returns the rule for the `min.insync.replicas` of a topic.
+    pub fn min_isr_rule(&self, topic: TopicId) -> MinIsrRule {
+        self.image().min_isr_rule(self.topic_config(topic))
     }
 }
 

@@ -72,7 +72,7 @@ pub struct TopicMetrics {
     pub id: TopicId,
     /// What this broker has received for it.
     pub produced: Produced,
-    /// Its `min.insync.replicas`.
+    /// The lowest `min.insync.replicas` of its partitions.
     pub min_in_sync: usize,
 }
 
@@ -91,6 +91,8 @@ pub struct PartitionMetrics {
     pub replicas: usize,
     /// The number of in-sync replicas.
     pub in_sync: usize,
+    /// Its `min.insync.replicas`.
+    pub min_in_sync: usize,
     /// The brokers with a replica, also those that a reassignment adds.
     pub replica_ids: Vec<BrokerId>,
     /// Those in sync.
@@ -164,7 +166,7 @@ impl PartitionMetrics {
     /// Returns how many replicas may leave the ISR before writes with acks=all are refused. It is
     /// negative if they are.
     pub fn spare_replicas(&self) -> i64 {
-        self.in_sync as i64 - self.topic.min_in_sync.min(self.replicas) as i64
+        self.in_sync as i64 - self.min_in_sync.min(self.replicas) as i64
     }
 }
 
@@ -220,8 +222,7 @@ impl Broker {
                 name: topic.name.clone(),
                 id: topic.id,
                 produced: self.router.replicas.produced(topic.id),
-                min_in_sync: self.router.metadata.topic_config(topic.id).min_insync_replicas
-                    as usize,
+                min_in_sync: self.router.metadata.min_isr_rule(topic.id).of_topic(topic),
             });
 
             let skipped = if topic.name == first { next } else { 0 };
@@ -262,14 +263,16 @@ impl Broker {
     ) -> PartitionMetrics {
         let replica = self.router.replicas.get(LogId { topic: topic.id, partition: index });
         let catalog = self.image().remote();
+        let min_isr = self.router.metadata.min_isr_rule(topic.id);
 
         PartitionMetrics {
             topic: Arc::clone(topic),
             index,
             leader: state.leader,
             has_preferred_leader: state.leader.as_ref() == state.replicas.first(),
-            replicas: state.replicas.len() - state.adding.len(),
+            replicas: state.settled_replicas(),
             in_sync: state.isr.len(),
+            min_in_sync: min_isr.for_factor(state.settled_replicas()),
             replica_ids: state.replicas.clone(),
             isr_ids: state.isr.clone(),
             adding_ids: state.adding.clone(),

@@ -35,7 +35,6 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
         of_links(metadata, replicas, membership, now.mono),
         replicas.disk_problems(metadata),
         Vec::from_iter(of_clock(metadata, membership)),
-        Vec::from_iter(metadata.ignores_acls().then_some(Problem::AclsIgnored)),
         replicas.record_problems(metadata),
         remote.health_problems(metadata, now),
         Vec::from_iter(doubtful.map(|partitions| Problem::CommitDoubtful { partitions })),

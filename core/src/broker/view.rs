@@ -1,6 +1,7 @@
 //! Read access for checkers and shells. Nothing here changes state.
 
 use quipu_base::caller::Client;
+use quipu_base::config::Settings;
 use quipu_base::config::remote::RemoteConfig;
 use quipu_base::security::state::{ScramName, ScramSecret};
 use quipu_base::status::ClusterEvent;
@@ -33,6 +34,11 @@ pub struct QuorumView {
 }
 
 impl Broker {
+    /// Returns the settings that apply.
+    pub fn settings(&self) -> &Settings {
+        self.router.metadata.config().settings()
+    }
+
     /// Returns the committed metadata.
     pub fn image(&self) -> &MetadataImage {
         self.router.metadata.image()

@@ -70,8 +70,7 @@ pub(crate) struct DevArgs {
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) schema_registry_listen: Option<String>,
 
-    /// Set one config of all brokers; may be given more than once. Topics have three replicas
-    /// unless default.replication.factor is set
+    /// Set one config of all brokers; may be given more than once
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) set: Vec<String>,
 

@@ -15,11 +15,6 @@ use crate::registry::names::PREFIX as OF_REGISTRY;
 /// The distance between a broker's port for clients and its port for other brokers.
 const PEERS_ABOVE: u16 = 10_000;
 
-/// The replication factor of topics that are created without one, if there are as many brokers.
-/// With Kafka's default of one, the partitions of a broker that is stopped as an experiment would
-/// be unavailable.
-const REPLICAS: u16 = 3;
-
 /// The config behind `--http-listen`.
 const HTTP_LISTEN: &str = "quipu.http.listen";
 
@@ -306,14 +301,12 @@ fn flags(
     ];
 
     let own = own.iter().filter_map(|(flag, value)| Some([*flag, (*value)?]));
-    let replicas = format!("default.replication.factor={}", args.nodes.min(REPLICAS));
 
     // If a config is set twice, the last value counts.
     let is_of_parent = |set: &str| set.starts_with(OF_CONSOLE) || set.starts_with(OF_REGISTRY);
     let is_shared = |set: &&String| http_address(set).is_none() && !is_of_parent(set.trim());
     let shared = args.set.iter().filter(is_shared).map(String::as_str);
-    let defaults = defaults.iter().copied().chain([replicas.as_str()]);
-    let sets = defaults.chain(shared).map(|set| ["--set", set]);
+    let sets = defaults.iter().copied().chain(shared).map(|set| ["--set", set]);
     own.chain(sets).flatten().map(str::to_string).collect()
 }
 
@@ -342,7 +335,7 @@ mod tests {
             commands[1],
             "quipu serve --node-id 2 --listen 127.0.0.1:9093 --advertise 127.0.0.1:9093 \
              --data-dir /d/2 --voters 1@127.0.0.1:19092,2@127.0.0.1:19093,3@127.0.0.1:19094 \
-             --log-level info --set default.replication.factor=3 --set num.partitions=3"
+             --log-level info --set num.partitions=3"
         );
         assert!(layout.summary().contains("127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"));
     }

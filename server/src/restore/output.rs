@@ -174,8 +174,8 @@ fn print_warnings(report: &RestoreReport) {
     }
     if !report.protections.is_empty() {
         say(format_args!(
-            "warning: on the old brokers, {}. Give the new ones these settings and super.users, or anybody \
-             can read the records",
+            "warning: on the old brokers, {}. Give the new ones these listeners and super.users. An \
+             authorizer stays on, unless authorizer.class.name is set to an empty value",
             report.protections.join(", and ")
         ));
     }

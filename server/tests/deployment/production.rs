@@ -22,11 +22,11 @@ fn failures(node: &Node) -> (Vec<String>, Vec<String>) {
 fn printed_commands_mend_what_has_failed() {
     let mut nodes = cluster::<3>();
     start_all(&mut nodes);
-    nodes[0].run("topic create orders --config min.insync.replicas=1", "");
+    nodes[0].run("topic create orders --replication-factor 1 --config min.insync.replicas=1", "");
     nodes[0].run("produce orders", "one\n");
 
     let (checks, commands) = failures(&nodes[0]);
-    assert_eq!(checks, ["factors", "factors", "min_insync", "min_insync"]);
+    assert_eq!(checks, ["factors", "min_insync"]);
     for command in commands {
         nodes[0].run(command.strip_prefix("quipu ").unwrap(), "");
     }

@@ -99,6 +99,8 @@ pub const NAMES: &[(&str, &str)] = &[
     ("S41", "reserve-is-kept"),
     ("S42", "backlogs-do-not-wait"),
     ("S53", "expired-records-are-gone"),
+    ("S43", "new-topics-get-copies"),
+    ("S44", "protections-stay"),
     ("T1", "tiered-records-stay"),
     ("T2", "tiered-retention"),
     ("T3", "uploads-catch-up"),

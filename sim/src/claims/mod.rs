@@ -202,6 +202,7 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::answers_keep_time::AnswersKeepTime::default()),
         Box::new(state::reserve_is_kept::ReserveIsKept::default()),
         Box::new(state::backlogs_do_not_wait::BacklogsDoNotWait::default()),
+        Box::new(state::protections_stay::ProtectionsStay::default()),
     ];
     if servers > 1 {
         all.extend(cluster_claims(servers));
@@ -217,6 +218,7 @@ fn cluster_claims(servers: usize) -> Vec<Box<dyn Claim>> {
         Box::new(state::isr_has_committed::IsrHasCommitted),
         Box::new(state::isr_among_replicas::IsrAmongReplicas),
         Box::new(state::min_insync_replicas::MinInsyncReplicas),
+        Box::new(state::new_topics_get_copies::NewTopicsGetCopies::default()),
         Box::new(state::latest_offset_is_committed::LatestOffsetIsCommitted::default()),
         Box::new(state::committed_metadata_matches::CommittedMetadataMatches),
         Box::new(state::one_controller_per_epoch::OneControllerPerEpoch::new(servers)),

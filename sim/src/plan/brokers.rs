@@ -8,6 +8,7 @@ use super::Plan;
 use super::draw::default_configs::with_drawn_defaults;
 use super::draw::lag_watchers::with_drawn_lag_watcher;
 use super::draw::narrow::draw_narrow;
+use super::draw::omissions::with_drawn_omissions;
 use super::draw::procedures::with_drawn_procedures;
 use super::draw::schema_registry::with_drawn_registry;
 use super::draw::small_balancer::with_drawn_balancer;
@@ -105,7 +106,9 @@ impl Brokers {
         let plan = with_drawn_lag_watcher(plan);
         let is_tiered = self == Brokers::Tiered || has_bucket(seed);
 
-        with_drawn_procedures(if is_tiered { plan.with_tiering() } else { plan })
+        let plan = with_drawn_procedures(if is_tiered { plan.with_tiering() } else { plan });
+
+        with_drawn_omissions(plan)
     }
 
     fn large_per_mille(self, count: usize) -> u64 {

@@ -20,6 +20,7 @@ mod lasting_faults;
 mod logins;
 mod mistakes;
 pub(super) mod narrow;
+pub(super) mod omissions;
 mod operators;
 mod outages;
 pub(super) mod procedures;

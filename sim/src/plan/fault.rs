@@ -380,7 +380,7 @@ impl Fault {
     }
 
     /// The names of all faults, in order.
-    pub const NAMES: [&'static str; 54] = [
+    pub const NAMES: [&'static str; 55] = [
         "kill",
         "power loss",
         "crash while writing",
@@ -435,5 +435,6 @@ impl Fault {
         "needless recovery",
         "needless salvage",
         "differing setting",
+        "settings left out",
     ];
 }

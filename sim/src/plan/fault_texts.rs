@@ -110,6 +110,10 @@ fn of_mistake(mistake: &Mistake) -> String {
         Mistake::DifferingSetting { server, config: (ref name, ref value), .. } => {
             format!("broker {} restarts with {name}={value}", id(server))
         }
+        Mistake::LeftOutSettings { ref servers, ref names, .. } => {
+            let ids: Vec<_> = servers.iter().map(|server| id(*server)).collect();
+            format!("the brokers {ids:?} restart without {}", names.join(", "))
+        }
         Mistake::ReplaceDisks { .. } => {
             "an operator replaces the disks of all brokers in turn".into()
         }

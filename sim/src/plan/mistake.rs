@@ -50,6 +50,8 @@ pub enum Mistake {
     NeedlessSalvage { server: usize, down_ms: u64 },
     /// A broker is restarted with a config that the others lack.
     DifferingSetting { server: usize, config: (String, String), down_ms: u64 },
+    /// Brokers are restarted without some of their configs, and never get them back.
+    LeftOutSettings { servers: Vec<usize>, names: Vec<String>, down_ms: u64 },
 }
 
 /// How a directory is copied.
@@ -96,6 +98,7 @@ impl Mistake {
             Mistake::NeedlessRecovery { .. } => "needless recovery",
             Mistake::NeedlessSalvage { .. } => "needless salvage",
             Mistake::DifferingSetting { .. } => "differing setting",
+            Mistake::LeftOutSettings { .. } => "settings left out",
         }
     }
 }

@@ -17,6 +17,7 @@ pub mod trigger;
 
 use quipu_base::config::Settings;
 use quipu_base::config::balancer::BALANCER;
+use quipu_base::config::remote::{REMOTE_URL, UPLOAD_INTERVAL};
 use quipu_storage::StoreOptions;
 use serde::{Deserialize, Serialize};
 
@@ -327,12 +328,23 @@ impl Deeds {
 /// Returns the settings with which a broker is started. The balancer is off unless one of its
 /// configs is among them.
 pub(crate) fn settings(configs: &[(String, String)]) -> Settings {
+    settings_without(configs, &[])
+}
+
+/// Returns the same, without the configs that an operator leaves out.
+pub(crate) fn settings_without(configs: &[(String, String)], left_out: &[String]) -> Settings {
+    let is_given = |name: &str| left_out.iter().all(|it| it != name);
     let mut settings = Settings::new();
+
+    // A plan with copies names their interval.
+    if configs.iter().any(|(name, _)| name == REMOTE_URL) && is_given(UPLOAD_INTERVAL) {
+        settings.set(UPLOAD_INTERVAL, "-1").expect("the value for no copies");
+    }
     if !configures_balancer(configs) {
         settings.set(BALANCER, "off").expect("a mode of the balancer");
     }
 
-    for (name, value) in configs {
+    for (name, value) in configs.iter().filter(|(name, _)| is_given(name)) {
         settings.set(name, value).expect("a config that a plan sets");
     }
     settings

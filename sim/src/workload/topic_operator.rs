@@ -101,7 +101,7 @@ impl TopicOperator {
                 name,
                 partitions: 1 + env.rng.below(3) as i32,
                 configs: Vec::new(),
-                replicas: None,
+                replicas: Some(1),
             })
         } else {
             let topics = vec![DeleteTopicState { name: Some(name), ..Default::default() }];

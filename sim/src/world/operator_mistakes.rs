@@ -90,6 +90,12 @@ impl World {
                 self.servers[server].configs.push(config.clone());
                 self.kill(server, false, down_ms);
             }
+            Mistake::LeftOutSettings { ref servers, ref names, down_ms } => {
+                for &server in servers {
+                    self.servers[server].left_out_configs.clone_from(names);
+                    self.kill(server, false, down_ms);
+                }
+            }
             Mistake::OlderCopy { .. } => {}
         }
     }
@@ -111,6 +117,10 @@ impl World {
             | Mistake::ShorterList { .. }
             | Mistake::ReplaceDisks { .. }
             | Mistake::ReplaceBroker { .. } => false,
+            // A single broker has stored what it is to remember before it serves.
+            Mistake::LeftOutSettings { .. } if self.servers.len() == 1 => {
+                !self.servers.brokers().any(Broker::is_ready)
+            }
             Mistake::RestoreBackups { .. } => {
                 self.struck.get("backup") != Some(&(self.servers.len() as u64))
             }

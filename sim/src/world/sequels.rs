@@ -144,6 +144,10 @@ fn go_on_restored(
             if takes_over { bucket.clone() } else { SimBucket::new(0, BucketFaults::default()) };
         let mut second = second_world(first, restored_configs(first), &own);
         second.servers[0].disk = restored.disk.clone();
+        if restored.report.interval_ms > 0 {
+            let inherited = vec![UPLOAD_INTERVAL.to_owned()];
+            second.servers.iter_mut().for_each(|it| it.left_out_configs.clone_from(&inherited));
+        }
 
         run_to_the_end(&mut second)?;
         for (of, log) in &second.history.logs {
@@ -309,11 +313,12 @@ fn run_load(world: &mut World) {
 
 /// Runs the load, waits for the clients and for all replicas and voters, and reads everything.
 fn run_to_the_end(world: &mut World) -> Verdict {
+    let brokers = world.servers.len();
     let is_regrown = |broker: &Broker| {
         let image = broker.image();
         let regrowth = &image.safeguards().regrowth;
 
-        regrowth.factors.is_empty()
+        regrowth.factors.values().all(|factor| *factor > brokers)
             && regrowth.voters == 0
             && image.voters().keys().count()
                 >= image.brokers().keys().filter(|id| image.is_added_voter(**id)).count()

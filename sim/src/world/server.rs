@@ -88,6 +88,8 @@ pub struct Server {
     reauth_ms: u64,
     /// The voter that its next start leaves out of the list.
     pub leaves_out: Option<usize>,
+    /// The names of the configs that its starts lack from now on.
+    pub left_out_configs: Vec<String>,
     /// The marks that its directory had when an operator copied it.
     pub copied_marks: Vec<u64>,
     /// Whether it was removed permanently.
@@ -186,6 +188,7 @@ impl Server {
             strict_limits: plan.strict_limits.clone(),
             reauth_ms: plan.reauth_ms,
             leaves_out: None,
+            left_out_configs: Vec::new(),
             copied_marks: Vec::new(),
             is_retired: false,
             disk_speed: DiskSpeed::FAIR,

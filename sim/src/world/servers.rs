@@ -40,7 +40,7 @@ impl Servers {
         self.brokers()
             .flat_map(|broker| broker.partition_metrics(None, usize::MAX))
             .filter(|partition| *partition.topic.name == *topic)
-            .map(|partition| partition.topic.min_in_sync)
+            .map(|partition| partition.min_in_sync)
             .max()
             .unwrap_or(1)
     }

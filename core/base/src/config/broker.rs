@@ -15,6 +15,7 @@ use super::remote::RemoteConfig;
 use super::security::SecurityConfig;
 use super::settings::Settings;
 use super::topic::{TopicConfig, Validation};
+use super::topic_defaults::DEFAULT_FACTOR;
 use super::transactions::TransactionSettings;
 use super::value_validation::words;
 use crate::config::disks::DiskConfig;
@@ -41,8 +42,8 @@ pub struct BrokerConfig {
     pub node_id: BrokerId,
     /// `num.partitions`.
     pub num_partitions: i32,
-    /// `default.replication.factor`.
-    pub default_replication_factor: i16,
+    /// `default.replication.factor`, if it is set. Otherwise it follows from the number of brokers.
+    pub default_replication_factor: Option<i16>,
     /// `auto.create.topics.enable`.
     pub auto_create_topics: bool,
     /// `delete.topic.enable`.
@@ -208,8 +209,8 @@ impl BrokerConfig {
             node_id: BrokerId(node_id(s)),
             num_partitions: s.number("num.partitions"),
             default_replication_factor: s
-                .number::<i64>("default.replication.factor")
-                .min(i64::from(i16::MAX)) as i16,
+                .get(DEFAULT_FACTOR)
+                .map(|_| s.number::<i64>(DEFAULT_FACTOR).min(i64::from(i16::MAX)) as i16),
             auto_create_topics: s.flag("auto.create.topics.enable"),
             delete_topics: s.flag("delete.topic.enable"),
             retention_check_interval_ms: s.number("log.retention.check.interval.ms"),
@@ -389,7 +390,7 @@ mod tests {
     #[test]
     fn the_defaults_are_kafkas() {
         let config = BrokerConfig::default();
-        assert_eq!((config.num_partitions, config.default_replication_factor), (1, 1));
+        assert_eq!((config.num_partitions, config.default_replication_factor), (1, None));
         assert_eq!(config.groups.offsets_partitions, 50);
         assert_eq!(config.groups.offsets_retention_ms, 604_800_000);
         assert_eq!(config.limits.connections_per_ip, 2_147_483_647);

@@ -7,6 +7,9 @@ use super::settings::Settings;
 use super::value_validation::words;
 use crate::config::balancer::BalancerConfig;
 
+/// The config with a broker's rack. An empty value removes it.
+pub const RACK: &str = "broker.rack";
+
 /// The configs for heartbeats, replication and leader balancing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
@@ -76,7 +79,7 @@ impl ClusterConfig {
             recovery_wait: ms("quipu.quorum.recovery.wait.ms"),
             crash_wait: ms("quipu.voter.crash.wait.ms"),
             session_ms: s.number("broker.session.timeout.ms"),
-            rack: s.get("broker.rack").filter(|rack| !rack.is_empty()).map(str::to_string),
+            rack: s.get(RACK).filter(|rack| !rack.is_empty()).map(str::to_string),
             reads_in_rack: s.get("replica.selector.class") == Some(RACK_SELECTOR),
             lag_max: ms("replica.lag.time.max.ms"),
             fetch_wait: ms("replica.fetch.wait.max.ms"),

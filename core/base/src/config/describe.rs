@@ -33,6 +33,19 @@ pub struct ConfigEntry {
     pub synonyms: Vec<(&'static str, Option<String>, Source)>,
 }
 
+/// Shows the default of a config that follows from the cluster, in place of the table's.
+pub fn show_default(entries: &mut [ConfigEntry], name: &str, default: impl FnOnce() -> usize) {
+    let Some(entry) = entries.iter_mut().find(|entry| entry.name == name) else { return };
+    let default = Some(default().to_string());
+
+    for (_, value, _) in entry.synonyms.iter_mut().filter(|(.., it)| *it == Source::Default) {
+        value.clone_from(&default);
+    }
+    if entry.source == Source::Default {
+        entry.value = default;
+    }
+}
+
 /// Returns the configs of a topic with these overrides, in the order of names.
 pub fn describe_topic(broker: &BrokerConfig, overrides: &TopicOverrides) -> Vec<ConfigEntry> {
     describe_some_of_topic(broker, overrides, &|_| true)

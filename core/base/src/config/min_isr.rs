@@ -1,8 +1,6 @@
 //! The rule of `min.insync.replicas`: how many replicas must be in sync before anything is
 //! committed (KIP-966).
 
-use super::topic::TopicConfig;
-
 /// The `min.insync.replicas` that applies to a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MinIsr(usize);
@@ -20,11 +18,6 @@ impl MinIsr {
     /// Creates the rule from a value of the config.
     pub fn new(replicas: usize) -> MinIsr {
         MinIsr(replicas)
-    }
-
-    /// Returns the rule of a topic.
-    pub fn of(config: &TopicConfig) -> MinIsr {
-        MinIsr(config.min_insync_replicas as usize)
     }
 
     /// Returns the rule for a partition that has eligible leader replicas besides `in_sync`

@@ -1,5 +1,5 @@
 //! Which source of a config wins: this broker's dynamic value, that of all brokers, the static one,
-//! or the default. A value that is adopted from other brokers precedes them all.
+//! or the default. A value that is adopted from the metadata precedes them all.
 
 use super::broker_table::broker_def;
 use super::definition::ConfigDef;
@@ -9,22 +9,29 @@ use crate::config::settings::{Settings, Source, scaled};
 impl Settings {
     /// Returns the values that are set for a name with their sources, the most specific first.
     pub fn layers(&self, name: &str) -> impl Iterator<Item = (&str, Source)> {
+        let adopted = self.adopted.get(name).map(Option::as_deref);
         let layers = [
-            (&self.adopted, Source::StaticBroker),
             (&self.broker, Source::DynamicBroker),
             (&self.cluster, Source::DynamicDefaultBroker),
             (&self.fixed, Source::StaticBroker),
         ];
 
         let name = name.to_string();
-        layers
+        let own = layers
             .into_iter()
-            .filter_map(move |(layer, source)| Some((layer.get(name.as_str())?.as_str(), source)))
+            .filter(move |_| adopted != Some(None))
+            .filter_map(move |(layer, source)| Some((layer.get(name.as_str())?.as_str(), source)));
+
+        adopted.flatten().map(|value| (value, Source::StaticBroker)).into_iter().chain(own)
     }
 
     /// Returns the value that is set for a name, if any.
     pub fn get(&self, name: &str) -> Option<&str> {
-        [&self.adopted, &self.broker, &self.cluster, &self.fixed]
+        if let Some(adopted) = self.adopted.get(name) {
+            return adopted.as_deref();
+        }
+
+        [&self.broker, &self.cluster, &self.fixed]
             .into_iter()
             .find_map(|layer| layer.get(name))
             .map(String::as_str)

@@ -130,7 +130,9 @@ impl RemoteConfig {
         RemoteConfig {
             has_store: settings.optional(REMOTE_URL).is_some(),
             cluster_has_store: settings.optional(REMOTE_URL).is_some(),
-            upload_interval_ms: has_interval.then(|| settings.number(UPLOAD_INTERVAL)),
+            upload_interval_ms: has_interval
+                .then(|| settings.number(UPLOAD_INTERVAL))
+                .filter(|ms| *ms > 0),
             object_bytes: settings.number("quipu.remote.object.bytes"),
             read_memory_bytes: settings.number("quipu.remote.read.memory.bytes"),
             task_interval_ms: settings.number("remote.log.manager.task.interval.ms"),

@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use super::settings::Settings;
 
+/// The config that switches ACLs on. An empty value switches them off.
+pub const AUTHORIZER: &str = "authorizer.class.name";
+
 /// The values of `authorizer.class.name` that enable ACLs. The second is from Kafka with ZooKeeper.
 pub const AUTHORIZERS: [&str; 2] = [
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -25,7 +28,7 @@ impl fmt::Debug for Secret {
 /// The security configs that the machine needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SecurityConfig {
-    /// Whether `authorizer.class.name` is set.
+    /// Whether `authorizer.class.name` names one.
     pub has_authorizer: bool,
     /// `super.users`, without `User:`.
     pub super_users: BTreeSet<String>,
@@ -64,7 +67,7 @@ impl SecurityConfig {
 
         let super_users = given("super.users").unwrap_or_default().split(';');
         SecurityConfig {
-            has_authorizer: given("authorizer.class.name").is_some(),
+            has_authorizer: given(AUTHORIZER).is_some(),
             super_users: super_users
                 .filter_map(|user| Some(user.trim().strip_prefix("User:")?.into()))
                 .collect(),

@@ -48,8 +48,8 @@ pub struct Settings {
     pub(super) fixed: BTreeMap<&'static str, String>,
     pub(super) cluster: BTreeMap<&'static str, String>,
     pub(super) broker: BTreeMap<&'static str, String>,
-    /// The values of other brokers that apply instead of all these.
-    pub(super) adopted: BTreeMap<&'static str, String>,
+    /// The values from the metadata that apply instead of all these. `None` stands for the default.
+    pub(super) adopted: BTreeMap<&'static str, Option<String>>,
 }
 
 impl Settings {
@@ -81,12 +81,19 @@ impl Settings {
         wrong
     }
 
-    /// Lets a value of other brokers apply, until the dynamic configs are replaced. An invalid value is
-    /// ignored.
-    pub fn adopt(&mut self, def: &ConfigDef, value: String) {
-        if validate(def, &value).is_ok() {
-            self.adopted.insert(def.name, value);
+    /// Lets a value from the metadata apply, or else the default, until the dynamic configs are
+    /// replaced. An invalid value is ignored.
+    pub fn adopt(&mut self, name: &str, value: Option<&str>) {
+        let is_valid = |def: &&ConfigDef| value.is_none_or(|it| validate(def, it).is_ok());
+
+        if let Some(def) = broker_def(name).filter(is_valid) {
+            self.adopted.insert(def.name, value.map(str::to_owned));
         }
+    }
+
+    /// Returns the value that the file, the environment or a flag gives a name.
+    pub fn given(&self, name: &str) -> Option<&str> {
+        self.fixed.get(name).map(String::as_str)
     }
 
     /// Returns the configs that are set in the file, the environment or a flag.

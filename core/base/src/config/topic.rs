@@ -68,8 +68,8 @@ pub struct TopicConfig {
     pub timestamp_before_max_ms: i64,
     /// `message.timestamp.after.max.ms`; `i64::MAX` for no limit.
     pub timestamp_after_max_ms: i64,
-    /// `min.insync.replicas`.
-    pub min_insync_replicas: u32,
+    /// `min.insync.replicas`, if it is set. Otherwise it follows from the number of replicas.
+    pub min_insync_replicas: Option<u32>,
     /// `unclean.leader.election.enable`.
     pub unclean_leader_election: bool,
     /// `delete.retention.ms`.
@@ -114,7 +114,7 @@ const KAFKAS: TopicConfig = TopicConfig {
     timestamp_type: TimestampType::CreateTime,
     timestamp_before_max_ms: i64::MAX,
     timestamp_after_max_ms: 3_600_000,
-    min_insync_replicas: 1,
+    min_insync_replicas: None,
     unclean_leader_election: false,
     delete_retention_ms: 86_400_000,
     min_compaction_lag_ms: 0,
@@ -133,6 +133,10 @@ impl TopicConfig {
             if let Some(value) = settings.effective(def) {
                 config.set(def.name, value.trim());
             }
+        }
+
+        if settings.get("min.insync.replicas").is_none() {
+            config.min_insync_replicas = None;
         }
 
         config.settle_levels();
@@ -217,7 +221,7 @@ impl TopicConfig {
             "message.timestamp.type" => self.timestamp_type = timestamp_type(value),
             "message.timestamp.before.max.ms" => self.timestamp_before_max_ms = number(),
             "message.timestamp.after.max.ms" => self.timestamp_after_max_ms = number(),
-            "min.insync.replicas" => self.min_insync_replicas = bytes(),
+            "min.insync.replicas" => self.min_insync_replicas = Some(bytes()),
             "unclean.leader.election.enable" => self.unclean_leader_election = flag(),
             "delete.retention.ms" => self.delete_retention_ms = number(),
             "min.compaction.lag.ms" => self.min_compaction_lag_ms = number(),
@@ -341,7 +345,7 @@ mod tests {
         assert!(config.compacts && config.deletes && config.unclean_leader_election);
         assert_eq!(config.compression, CompressionType::Zstd { level: -7 });
         assert_eq!(config.retention_bytes, Some(77));
-        assert_eq!((config.min_insync_replicas, config.segment_bytes), (2, 2_000_000));
+        assert_eq!((config.min_insync_replicas, config.segment_bytes), (Some(2), 2_000_000));
         assert_eq!(config.min_cleanable_dirty_ratio, 0.25);
         assert!(!resolve(&[], &[("cleanup.policy", "compact")]).deletes);
     }

@@ -8,10 +8,21 @@ use super::settings::{Settings, scaled};
 use super::topic::TopicOverrides;
 use super::topic_table::TOPIC_CONFIGS;
 
+/// The config with the replication factor of a topic that is created without one.
+pub const DEFAULT_FACTOR: &str = "default.replication.factor";
+/// The config with the number of replicas that must be in sync.
+pub const MIN_ISR: &str = "min.insync.replicas";
+/// The replicas of a new topic without [`DEFAULT_FACTOR`], if the cluster has as many brokers.
+pub const REPLICAS: usize = 3;
+/// The replicas that must be in sync without [`MIN_ISR`], if a partition has [`REPLICAS`] or more.
+pub const IN_SYNC: usize = 2;
+/// Stands for the value of those two configs while they follow from the cluster.
+pub const NOT_SET: &str = "not set";
+
 /// The defaults that no topic config takes its value from.
 const OTHERS: [&str; 5] = [
     "num.partitions",
-    "default.replication.factor",
+    DEFAULT_FACTOR,
     "auto.create.topics.enable",
     "delete.topic.enable",
     "offsets.retention.minutes",
@@ -22,6 +33,8 @@ const OTHERS: [&str; 5] = [
 pub enum Safer {
     /// The greater number. A negative one has no limit.
     Greater,
+    /// The greater number. [`NOT_SET`] lies between 1 and [`IN_SYNC`].
+    MoreInSync,
     /// `false`.
     Off,
     /// The words that both lists have.
@@ -36,8 +49,8 @@ impl Safer {
             | "log.retention.bytes"
             | "log.cleaner.delete.retention.ms"
             | "log.cleaner.min.compaction.lag.ms"
-            | "offsets.retention.minutes"
-            | "min.insync.replicas" => Some(Safer::Greater),
+            | "offsets.retention.minutes" => Some(Safer::Greater),
+            MIN_ISR => Some(Safer::MoreInSync),
             "unclean.leader.election.enable" | "delete.topic.enable" => Some(Safer::Off),
             "log.cleanup.policy" => Some(Safer::CommonWords),
             _ => None,
@@ -47,16 +60,21 @@ impl Safer {
     /// Returns a value that keeps all that either one keeps. If `one` does, that is `one`.
     pub fn choose(self, one: &str, other: &str) -> String {
         let limit = |value: &str| value.parse::<u64>().unwrap_or(u64::MAX);
+        let in_sync = |value: &str| match value {
+            NOT_SET => (IN_SYNC as u64, false),
+            number => (limit(number), true),
+        };
         let is_off = |value: &str| value.eq_ignore_ascii_case("false");
         let is_common = |word: &&str| words(other).any(|it| it == *word);
 
         match self {
             Safer::Greater if limit(other) > limit(one) => other.to_owned(),
+            Safer::MoreInSync if in_sync(other) > in_sync(one) => other.to_owned(),
             Safer::Off if is_off(other) && !is_off(one) => other.to_owned(),
             Safer::CommonWords if !words(one).all(|word| is_common(&word)) => {
                 words(one).filter(is_common).collect::<Vec<_>>().join(",")
             }
-            Safer::Greater | Safer::Off | Safer::CommonWords => one.to_owned(),
+            Safer::Greater | Safer::MoreInSync | Safer::Off | Safer::CommonWords => one.to_owned(),
         }
     }
 }
@@ -74,7 +92,38 @@ pub fn all() -> impl Iterator<Item = &'static ConfigDef> {
     names.chain(OTHERS).filter_map(broker_def)
 }
 
-/// Returns the value of a config that nobody has set.
+/// Returns whether a default follows from the number of brokers or replicas, unless it is set.
+pub fn follows_cluster(name: &str) -> bool {
+    matches!(name, DEFAULT_FACTOR | MIN_ISR)
+}
+
+/// Returns whether a value protects some records that would be less safe without it.
+pub fn protects_more(name: &str, value: &str) -> bool {
+    match Safer::of(name) {
+        Some(rule) => if_unset(name).is_some_and(|unset| rule.choose(&unset, value) != unset),
+        None => name == DEFAULT_FACTOR && value.parse().is_ok_and(|it: usize| it > REPLICAS),
+    }
+}
+
+/// Returns the value of a default that nobody has set, or [`NOT_SET`].
+pub fn if_unset(name: &str) -> Option<String> {
+    if follows_cluster(name) { Some(NOT_SET.to_owned()) } else { built_in(name) }
+}
+
+/// Returns the value of a default in some settings, or [`NOT_SET`].
+pub fn value_of(settings: &Settings, def: &ConfigDef) -> Option<String> {
+    match settings.get(def.name) {
+        None if follows_cluster(def.name) => Some(NOT_SET.to_owned()),
+        _ => settings.effective(def),
+    }
+}
+
+/// Returns whether some settings have a default, under any of its names.
+pub fn is_set(settings: &Settings, def: &ConfigDef) -> bool {
+    def.synonyms.iter().map(|it| it.name).chain([def.name]).any(|name| settings.get(name).is_some())
+}
+
+/// Returns the value that the table gives a config. The metadata image depends on it.
 pub fn built_in(name: &str) -> Option<String> {
     Settings::new().effective(broker_def(name)?)
 }
@@ -107,4 +156,20 @@ fn safer_value_keeps_what_either_keeps() {
         assert!(all().any(|def| def.name == name));
         assert!(Settings::new().set(name, safer).is_ok());
     }
+}
+
+#[test]
+fn only_values_beyond_the_default_protect_more() {
+    for (name, more, not_more) in [
+        ("log.retention.ms", "-1", "604800000"),
+        ("log.retention.ms", "604800001", "1000"),
+        ("log.cleanup.policy", "compact", "compact,delete"),
+        ("delete.topic.enable", "false", "true"),
+        (MIN_ISR, "2", "1"),
+        (DEFAULT_FACTOR, "4", "3"),
+    ] {
+        assert!(protects_more(name, more) && !protects_more(name, not_more), "{name}");
+    }
+    assert!(!protects_more("unclean.leader.election.enable", "true"));
+    assert!(!protects_more("num.partitions", "100"));
 }

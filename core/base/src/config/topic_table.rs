@@ -130,10 +130,10 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
         .at_least(0)
         .from(&[same("log.cleaner.min.compaction.lag.ms")])
         .doc("A record is not compacted before it has this age."),
-    def("min.insync.replicas", Int, "1")
-        .at_least(1)
-        .from(&[same("min.insync.replicas")])
-        .doc("In-sync replicas without which a produce with acks=all is refused."),
+    def("min.insync.replicas", Int, "1").at_least(1).from(&[same("min.insync.replicas")]).doc(
+        "In-sync replicas without which a produce with acks=all is refused. If not set: 2 \
+             from three replicas on.",
+    ),
     def("preallocate", Boolean, "false").from(&[same("log.preallocate")]).ignored().doc(
         "Reserve the space of a whole segment. Ignored: the storage prepares ahead as it sees \
          fit.",

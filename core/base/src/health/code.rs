@@ -103,9 +103,6 @@ codes! {
     /// Logs that may be the only copy are set aside.
     LogsSetAside: "logs_set_aside", Critical,
         "Read them with `quipu log print`, and then remove them with `quipu log remove`.";
-    /// A broker ignores the ACLs that the others enforce.
-    AclsIgnored: "acls_ignored", Critical,
-        "Restart it with authorizer.class.name and super.users.";
     /// A voter does not fetch the metadata.
     VoterSilent: "voter_silent", Warning,
         "Start it, or remove its vote.";

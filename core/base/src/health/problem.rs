@@ -81,8 +81,8 @@ pub enum Problem {
     RestorePointOld { age_ms: Option<i64>, interval_ms: i64 },
     /// The remote storage has objects that stay until an operator gives them up.
     RemoteLeftOut { report: String },
-    /// It has no authorizer, although there are ACLs and other brokers enforce them.
-    AclsIgnored,
+    /// A problem that only 1.0.0 has. It keeps the numbers of the following ones.
+    Retired,
     /// A broker has no rack, although others have one.
     RackMissing { broker: i32 },
     /// After a restore, it may have committed an aborted transaction in each of these partitions.
@@ -93,7 +93,7 @@ impl Problem {
     /// Returns its code.
     pub fn code(&self) -> Code {
         match self {
-            Problem::Unknown => Code::Unknown,
+            Problem::Unknown | Problem::Retired => Code::Unknown,
             Problem::NoQuorum { .. } => Code::QuorumUnknown,
             Problem::NotRegistered { .. } | Problem::Fenced => Code::BrokerMissing,
             Problem::CutOff | Problem::AclsStale => Code::BrokerCutOff,
@@ -120,7 +120,6 @@ impl Problem {
             Problem::MoveStalled { .. } => Code::MoveStalled,
             Problem::HealingBlocked { .. } => Code::HealingBlocked,
             Problem::SettingsDiffer { .. } | Problem::RackMissing { .. } => Code::SettingsDiffer,
-            Problem::AclsIgnored => Code::AclsIgnored,
             Problem::CleanupPaused => Code::CleanupPaused,
             Problem::InMaintenance { .. } => Code::InMaintenance,
             Problem::Decommissioning { .. } => Code::Decommissioning,

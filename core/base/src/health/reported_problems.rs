@@ -110,7 +110,7 @@ fn of_cluster(problem: &Problem) -> Option<(Vec<i32>, String)> {
 /// Describes a problem of a broker's machine.
 fn of_broker(id: i32, problem: &Problem) -> Option<String> {
     Some(match problem {
-        Problem::Unknown => format!(
+        Problem::Unknown | Problem::Retired => format!(
             "broker {id} reports a problem that this release does not know. Use the command line \
              of the broker's release"
         ),
@@ -118,11 +118,6 @@ fn of_broker(id: i32, problem: &Problem) -> Option<String> {
             "broker {id} is cut off: no controller answers it, so it sends its clients to other \
              brokers, and its view of the partitions is old. Check the network between it and the \
              voters"
-        ),
-        Problem::AclsIgnored => format!(
-            "broker {id} has no authorizer, so it ignores the ACLs that the other brokers enforce: \
-             any user can read and delete records there. Restart it with authorizer.class.name and \
-             super.users. To switch the authorizer off everywhere, remove all ACLs first"
         ),
         Problem::AclsStale => format!(
             "broker {id} serves only super users: no controller has confirmed its ACLs for \

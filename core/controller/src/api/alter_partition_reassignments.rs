@@ -8,7 +8,8 @@ use quipu_metadata::cluster::balancer::operator_moves;
 use quipu_metadata::cluster::creation_limits::MAX_PARTITIONS;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::reassign::{Reassignment, reassign};
-use quipu_protocol::ids::LogId;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_protocol::ids::{LogId, TopicId};
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
@@ -47,6 +48,7 @@ pub(crate) fn handle(
     let silent = controller.late_brokers(context.step.now.mono);
     let mut seen = BTreeSet::new();
     let mut records = Vec::new();
+    let mut shrunk = BTreeSet::new();
 
     for ReassignableTopic { name, partitions } in &request.topics {
         let mut results = ReassignableTopicResponse { name: name.clone(), partitions: Vec::new() };
@@ -66,6 +68,9 @@ pub(crate) fn handle(
             };
 
             let (record, error_code, error_message) = split_result(decided);
+            if record.is_some() {
+                shrunk.extend(stops_growing(metadata.draft(), &reassignment));
+            }
             records.extend(record);
             results.partitions.push(ReassignablePartitionResponse {
                 partition_index,
@@ -80,8 +85,19 @@ pub(crate) fn handle(
     let exclusions = operator_moves::exclusions(image, &records);
     records.extend(operator_moves::pin(image, accepted(image, &response)));
     records.extend(exclusions);
+    records.extend(shrunk.into_iter().map(|topic| MetadataRecord::Regrown(Some(topic))));
 
     controller.decide_and_answer(context, metadata, records, response.into());
+}
+
+/// Returns the topic if it was to get more replicas, and the operator takes some away.
+fn stops_growing(image: &MetadataImage, asked: &Reassignment) -> Option<TopicId> {
+    let topic = image.topic(&asked.topic)?.id;
+    let state = image.partition(LogId { topic, partition: asked.partition })?;
+    let kept = asked.replicas.as_ref().map_or(state.settled_replicas(), Vec::len);
+
+    let is_growing = image.safeguards().regrowth.factors.contains_key(&topic);
+    (is_growing && kept < state.target_replicas().len()).then_some(topic)
 }
 
 /// Returns the partitions whose reassignments were accepted.

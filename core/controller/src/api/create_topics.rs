@@ -1,10 +1,13 @@
 //! CreateTopics: new topics, with their configs and replicas.
 
+use quipu_base::config::describe::show_default;
+use quipu_base::config::topic_defaults::MIN_ISR;
 use quipu_base::config::{describe_topic, validate_overrides, validate_tiering_change};
 use quipu_base::topic_names::{SHARE_STATE, SHARE_STATE_CONFIGS};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::creation_limits::Additions;
+use quipu_metadata::cluster::default_replicas::BY_CLUSTER_SIZE;
 use quipu_metadata::cluster::image::Configs;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::topics::NewTopic;
@@ -83,7 +86,7 @@ fn decide_topic<'a>(
         partitions: or_default(asked.num_partitions, metadata.config().num_partitions),
         replication_factor: or_default(
             i32::from(asked.replication_factor),
-            i32::from(metadata.config().default_replication_factor),
+            i32::from(metadata.config().default_replication_factor.unwrap_or(BY_CLUSTER_SIZE)),
         ) as i16,
         assignments: asked
             .assignments
@@ -117,16 +120,25 @@ fn created(
             error_message: None,
             num_partitions: replicas.len() as i32,
             replication_factor: replicas.first().map_or(-1, |r| r.len() as i16),
-            configs: Some(created_configs(metadata, configs)),
+            configs: Some(created_configs(metadata, configs, replicas.first().map_or(1, Vec::len))),
             ..Default::default()
         },
         Ok(other) => panic!("a topic was decided as {other:?}"),
     }
 }
 
-fn created_configs(metadata: &Metadata, configs: &Configs) -> Vec<CreatableTopicConfigs> {
-    let entries = describe_topic(metadata.config(), configs).into_iter();
+fn created_configs(
+    metadata: &Metadata,
+    configs: &Configs,
+    factor: usize,
+) -> Vec<CreatableTopicConfigs> {
+    let mut entries = describe_topic(metadata.config(), configs);
+    show_default(&mut entries, MIN_ISR, || {
+        metadata.draft().default_min_isr_rule().for_factor(factor)
+    });
+
     entries
+        .into_iter()
         .map(|entry| CreatableTopicConfigs {
             name: entry.name.to_string(),
             value: entry.value,

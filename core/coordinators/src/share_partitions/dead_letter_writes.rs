@@ -121,10 +121,8 @@ impl Coordinators {
         let target = match dead_letter_topic::target(metadata, name, key.0) {
             Ok(target) => target,
             Err(Unusable::Missing) if metadata.config().groups.share.creates_dead_letter_topics => {
-                let message = ToController::DeadLetterTopic(
-                    name.to_owned(),
-                    TopicShape::of(metadata.config()),
-                );
+                let message =
+                    ToController::DeadLetterTopic(name.to_owned(), TopicShape::of(metadata));
                 let why = "the controller has not created it; see its log";
                 self.shares.pause_dead_letters(node, key, &why);
                 return self.ask_controller(message);

@@ -7,6 +7,7 @@ use quipu_metadata::cluster::broker_settings::BrokerSettings;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::heartbeats::Heartbeat;
 use quipu_metadata::cluster::registered_broker::incarnation;
+use quipu_metadata::cluster::remembered_settings::REMEMBERING_LEVEL;
 use quipu_protocol::time::Timestamp;
 use quipu_replicas::Replicas;
 use quipu_step::peer::message::{PeerMessage, Report, ToController};
@@ -88,15 +89,22 @@ fn report_settings(metadata: &Metadata, membership: &mut Membership, step: &mut 
         return;
     }
 
-    let settings = BrokerSettings::new(metadata.config(), metadata.endpoints());
-    let recorded = metadata.image().safeguards().settings.of(metadata.me());
+    let image = metadata.image();
+    let recorded = image.safeguards().settings.of(metadata.me());
+    let mut settings = BrokerSettings::new(metadata.config(), metadata.endpoints());
 
-    if metadata.is_registered() && recorded.is_some_and(|it| settings.clone().after(it) == *it) {
+    if metadata.is_registered()
+        && recorded == Some(&image.settings_to_record(metadata.me(), settings.clone()))
+    {
         membership.lifecycle.settings_recorded = Some(metadata.run());
-    } else {
-        membership
-            .send_to_controller(step, ToController::Settings(metadata.run(), settings.into()));
+        return;
     }
+
+    // The controller may run the previous release, which records a report as it is.
+    if metadata.draft().level() < REMEMBERING_LEVEL {
+        settings = settings.remembering(metadata.draft().safeguards().settings.of(metadata.me()));
+    }
+    membership.send_to_controller(step, ToController::Settings(metadata.run(), settings.into()));
 }
 
 impl Membership {

@@ -18,10 +18,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quipu_base::config::BrokerConfig;
+use quipu_base::config::cluster::RACK;
 use quipu_log::replica::messages::Incarnation;
 use quipu_metadata::cluster::broker_registration::RegistrationRequest;
 use quipu_metadata::cluster::clock_check::ClockVerdict;
 use quipu_metadata::cluster::registered_broker::{DirectoryId, PeerAddress, incarnation};
+use quipu_metadata::cluster::remembered_settings::REMEMBERING_LEVEL;
 use quipu_metadata::quorum::ElectionState;
 use quipu_metadata::{Metadata, peer_address};
 use quipu_protocol::ids::ConnId;
@@ -142,6 +144,8 @@ impl Lifecycle {
     /// Returns the request with which this run asks to be registered.
     pub fn registration(&self, metadata: &Metadata) -> RegistrationRequest {
         let config = &metadata.config().cluster;
+        let rack = metadata.config().settings().given(RACK);
+        let may_remove = metadata.draft().level() >= REMEMBERING_LEVEL;
 
         RegistrationRequest {
             cluster_id: config.id.as_ref().unwrap_or(&self.identity.cluster_id).clone(),
@@ -150,7 +154,7 @@ impl Lifecycle {
             directory: self.identity.directory_id,
             endpoints: metadata.endpoints().to_vec(),
             peer: self.peer_address.clone(),
-            rack: config.rack.clone(),
+            rack: rack.filter(|it| may_remove || !it.is_empty()).map(str::to_owned),
             lost_tail: self.lost_tail,
         }
     }

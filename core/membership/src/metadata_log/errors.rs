@@ -3,6 +3,7 @@
 use quipu_metadata::cache::features::NewerLevel;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecordError;
+use quipu_metadata::cluster::remembered_settings::CopiesWouldEnd;
 use quipu_metadata::cluster::snapshot::SnapshotError;
 use quipu_metadata::quorum::ElectionStateError;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, Offset};
@@ -107,6 +108,8 @@ pub(crate) enum StartRefusal {
     UnfinishedUpgrade { level: FeatureLevel, other: BrokerId },
     #[error(transparent)]
     Newer(#[from] NewerLevel),
+    #[error(transparent)]
+    CopiesWouldEnd(#[from] CopiesWouldEnd),
 }
 
 /// Why the election state on disk cannot be used.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quipu_base::config::BrokerConfig;
 use quipu_metadata::Metadata;
+use quipu_metadata::cluster::broker_settings::BrokerSettings;
 use quipu_metadata::quorum::{Config, ElectionState, Quorum, QuorumTimeouts, Voter, Voters};
 use quipu_protocol::ids::LeaderEpoch;
 use quipu_replicas::Replicas;
@@ -113,6 +114,12 @@ fn check_start(
         && (!metadata.has_other_voters() || membership.metadata_log.options.recover_quorum)
     {
         return Err(StartRefusal::MetadataNotCopied);
+    }
+
+    // The controller checks that for a member. A copy must not write to the store anyway.
+    if metadata.is_alone() && !replicas.found().is_copy() {
+        let settings = BrokerSettings::new(metadata.config(), metadata.endpoints());
+        metadata.draft().check_copies_go_on(metadata.me(), &settings)?;
     }
 
     cluster_id::find_cluster(metadata, replicas, &mut membership.lifecycle, step);

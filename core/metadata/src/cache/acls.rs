@@ -9,7 +9,6 @@ use quipu_base::security::authorizer::Access;
 use quipu_protocol::time::Instant;
 
 use crate::Metadata;
-use crate::cluster::broker_settings::AuthorizerMode;
 
 impl Metadata {
     /// Returns the rights of a client by the committed ACLs.
@@ -20,21 +19,6 @@ impl Metadata {
     /// Returns whether the ACLs are too old to be applied.
     pub fn has_stale_acls(&self, now: Instant) -> bool {
         self.is_lease_older(now, self.config.security.staleness_ms)
-    }
-
-    /// Returns whether this broker has no authorizer, while another one enforces existing ACLs.
-    pub fn ignores_acls(&self) -> bool {
-        let image = self.image();
-        let is_enforced_elsewhere = || {
-            image.safeguards().settings.groups().any(|(settings, brokers)| {
-                settings.authorizer != AuthorizerMode::Off
-                    && brokers.iter().any(|id| *id != self.me())
-            })
-        };
-
-        !self.config.security.has_authorizer
-            && image.security().acls.count() > 0
-            && is_enforced_elsewhere()
     }
 
     /// Returns whether the lease on the ACLs was granted more than so many milliseconds ago.

@@ -65,10 +65,11 @@ impl Metadata {
         Retention { age_ms, bytes: config.retention_bytes, stay_ms, ..Retention::default() }
     }
 
-    /// Applies the broker's configs, and with them those of every topic. Returns the warnings about
-    /// altered configs that were not ignored before.
+    /// Applies the broker's configs, and with them those of every topic. Returns the new warnings about
+    /// altered configs that are ignored, and about remembered ones.
     pub(crate) fn reconfigure(&mut self) -> Vec<String> {
-        let (settings, left_out) = self.effective_settings();
+        let (settings, mut left_out) = self.effective_settings();
+        left_out.extend(self.image().describe_remembered(self.me, &settings));
         let before = std::mem::replace(&mut self.left_out, left_out.into_iter().collect());
 
         self.count_reported_defaults();

@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 
+use quipu_base::config::security::AUTHORIZER;
 use quipu_base::security::state::SecurityRecord;
 use quipu_base::status::EventKind;
 use quipu_base::topic_names::{SHARE_STATE, SHARE_STATE_CONFIGS};
@@ -39,11 +40,11 @@ pub struct MetadataDelta {
     /// Whether this run of this broker was unregistered.
     pub is_self_unregistered: bool,
 
-    /// Whether the reported settings of a broker have come or gone.
+    /// Whether the reported settings of a broker have come or gone, or ACLs that make them apply here.
     pub has_new_settings: bool,
     /// Whether this broker's configs may have changed, and with them those of every topic.
     pub has_new_configs: bool,
-    /// The warnings about altered configs that are ignored from now on.
+    /// The new warnings about altered configs that are ignored, and about remembered ones.
     pub ignored_configs: Vec<String>,
 
     /// The topics that were created, or whose own configs have changed.
@@ -76,6 +77,7 @@ impl Metadata {
         for record in &records {
             self.follow_record(record);
             self.add_to_delta(&mut delta, record);
+            self.add_derived_configs(&mut delta, record);
         }
 
         delta.records = Some(records);
@@ -208,7 +210,23 @@ impl Metadata {
             | MetadataRecord::Balancer(_)
             | MetadataRecord::Remote(_)
             | MetadataRecord::RemoteStore { .. }
+            | MetadataRecord::FactorWanted(..)
             | MetadataRecord::Regrown(_) => {}
+        }
+    }
+
+    /// Notes a record that is no config, but may change those that apply.
+    fn add_derived_configs(&self, delta: &mut MetadataDelta, record: &MetadataRecord) {
+        match record {
+            // The rule of `min.insync.replicas` depends on the level.
+            MetadataRecord::FeatureLevelRaised { .. } => delta.has_new_configs = true,
+            MetadataRecord::Security(
+                SecurityRecord::AclCreated(_) | SecurityRecord::AclDeleted(_),
+            ) => {
+                let given = self.config.settings().given(AUTHORIZER);
+                delta.has_new_settings |= given.is_none_or(str::is_empty);
+            }
+            _ => {}
         }
     }
 

@@ -34,7 +34,7 @@ pub struct RegistrationRequest {
     pub endpoints: Vec<Endpoint>,
     /// Its address for other brokers.
     pub peer: PeerAddress,
-    /// `broker.rack`.
+    /// `broker.rack`. Without it, the broker keeps its rack; an empty one removes that.
     pub rack: Option<String>,
     /// Whether its logs may lack records that it has acknowledged as a replica. This happens if it
     /// acknowledges before it syncs and went down without a clean checkpoint. It never happens with
@@ -79,6 +79,7 @@ pub fn register(
         }
     }
 
+    let rack = rack(before, request).map(str::to_owned);
     let mut records = view.leave(request.broker, lost(before, request));
     records.push(MetadataRecord::BrokerRegistered {
         broker: request.broker,
@@ -87,7 +88,7 @@ pub fn register(
         directory: request.directory,
         endpoints: request.endpoints.clone(),
         peer: request.peer.clone(),
-        rack: request.rack.clone(),
+        rack,
     });
 
     liveness.touch(request.broker, request.incarnation, Offset(0), now);
@@ -110,7 +111,11 @@ fn is_same(before: &Registration, request: &RegistrationRequest) -> bool {
         && before.directory == Some(request.directory)
         && before.endpoints == request.endpoints
         && before.peer.as_ref() == Some(&request.peer)
-        && before.rack == request.rack
+        && before.rack.as_deref() == rack(Some(before), request)
+}
+
+fn rack<'a>(before: Option<&'a Registration>, request: &'a RegistrationRequest) -> Option<&'a str> {
+    request.rack.as_deref().or_else(|| before?.rack.as_deref()).filter(|it| !it.is_empty())
 }
 
 fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(), ApiError> {

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 
 use quipu_base::config::remote::OF_THE_CLUSTER;
-use quipu_base::config::topic_defaults::Safer;
+use quipu_base::config::security::AUTHORIZER;
+use quipu_base::config::topic_defaults::{NOT_SET, Safer};
 use quipu_base::config::{BrokerConfig, topic_defaults};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::registered_broker::Endpoint;
 
-/// What a broker's file, environment and flags say about the protection of data.
+/// What a broker's file, environment and flags say about the protection of data. In the metadata, that
+/// includes [what they have said before](BrokerSettings::remembering).
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BrokerSettings {
     /// Its defaults for topics, as far as it sets them.
@@ -22,8 +24,8 @@ pub struct BrokerSettings {
     pub listeners: BTreeMap<String, String>,
     /// `quipu.remote.storage.url`.
     pub remote_storage: Option<String>,
-    /// Its upload interval and delete delay, as far as it sets them. One that it has set and removed has
-    /// no value.
+    /// Its upload interval and delete delay, as far as it sets them. One that it has removed or switched off
+    /// has no value.
     pub copies: BTreeMap<String, Option<i64>>,
 }
 
@@ -37,6 +39,9 @@ pub enum AuthorizerMode {
     AllowsWithoutAcl,
     /// It allows only what an ACL allows.
     On,
+    /// It is switched off by an empty value. Only a report has this, from feature level 15 on; the
+    /// metadata has `Off`.
+    Removed,
 }
 
 impl BrokerSettings {
@@ -47,15 +52,17 @@ impl BrokerSettings {
             let protocol = settings.mapped_protocol(listener).unwrap_or(listener);
             (listener.to_uppercase(), protocol.to_uppercase())
         };
-        let authorizer = match (config.security.has_authorizer, config.security.allows_without_acl)
-        {
-            (false, _) => AuthorizerMode::Off,
-            (true, true) => AuthorizerMode::AllowsWithoutAcl,
-            (true, false) => AuthorizerMode::On,
+        let authorizer = match settings.given(AUTHORIZER) {
+            None => AuthorizerMode::Off,
+            Some("") => AuthorizerMode::Removed,
+            Some(_) if config.security.allows_without_acl => AuthorizerMode::AllowsWithoutAcl,
+            Some(_) => AuthorizerMode::On,
         };
 
-        let as_number =
-            |name: &str| Some((name.to_owned(), Some(settings.get(name)?.trim().parse().ok()?)));
+        let as_number = |name: &str| {
+            let ms: i64 = settings.given(name)?.parse().ok()?;
+            Some((name.to_owned(), (ms >= 0).then_some(ms)))
+        };
 
         BrokerSettings {
             defaults: topic_defaults::fixed(settings),
@@ -68,12 +75,12 @@ impl BrokerSettings {
     }
 
     /// Returns these settings as they replace earlier ones of the same broker. A default that it
-    /// has once set is never inherited again: removing it means the built-in value.
+    /// has once set is not inherited again: if it is not remembered, the built-in value applies.
     pub fn after(mut self, earlier: &BrokerSettings) -> BrokerSettings {
         self.inherits = earlier.inherits;
 
         for name in earlier.defaults.keys().filter(|_| earlier.inherits) {
-            if let Some(value) = topic_defaults::built_in(name) {
+            if let Some(value) = topic_defaults::if_unset(name).filter(|it| it != NOT_SET) {
                 self.defaults.entry(name.clone()).or_insert(value);
             }
         }
@@ -94,15 +101,15 @@ impl BrokerSettings {
     /// Returns the settings beside the defaults, each with its name.
     pub fn protections(&self) -> [(&'static str, String); 3] {
         let authorizer = match self.authorizer {
-            AuthorizerMode::Off => "not set",
+            AuthorizerMode::Off | AuthorizerMode::Removed => NOT_SET,
             AuthorizerMode::AllowsWithoutAcl => "set with allow.everyone.if.no.acl.found",
             AuthorizerMode::On => "set",
         };
         let listeners = self.listeners.iter().map(|(name, protocol)| format!("{name}:{protocol}"));
-        let remote = self.remote_storage.as_deref().unwrap_or("not set");
+        let remote = self.remote_storage.as_deref().unwrap_or(NOT_SET);
 
         [
-            ("authorizer.class.name", authorizer.to_owned()),
+            (AUTHORIZER, authorizer.to_owned()),
             ("listeners", listeners.collect::<Vec<_>>().join(",")),
             ("quipu.remote.storage.url", remote.to_owned()),
         ]
@@ -127,7 +134,7 @@ impl BrokerSettings {
     /// Describes the defaults that it sets to keep fewer records than `theirs` do.
     pub fn shorter_than(&self, theirs: impl Fn(&str) -> Option<String>) -> Vec<String> {
         let shorter = self.defaults.iter().filter_map(|(name, own)| {
-            let theirs = theirs(name)?;
+            let theirs = theirs(name).filter(|it| it != NOT_SET)?;
             (Safer::of(name)?.choose(own, &theirs) != *own).then(|| contrast(name, own, &theirs))
         });
         shorter.collect()

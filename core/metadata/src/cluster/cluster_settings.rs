@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_base::config::topic_defaults;
-use quipu_base::config::topic_defaults::Safer;
+use quipu_base::config::topic_defaults::{DEFAULT_FACTOR, Safer, follows_cluster, protects_more};
 use quipu_protocol::ids::BrokerId;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::broker_settings::BrokerSettings;
+use crate::cluster::broker_settings::{AuthorizerMode, BrokerSettings};
+use crate::cluster::remembered_settings::copies_protect_more;
 
 /// The settings that the registered brokers have reported. Dedicated controllers have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,13 +22,21 @@ pub struct ClusterSettings {
 }
 
 impl ClusterSettings {
-    /// Returns the settings of a restored cluster, whose only broker inherits these values.
+    /// Returns the settings of a restored cluster, whose only broker inherits the authorizer, and
+    /// these values as far as they do not protect less than the built-in ones.
     pub(super) fn restored(
+        &self,
         broker: BrokerId,
-        defaults: BTreeMap<String, String>,
-        copies: BTreeMap<String, i64>,
+        mut defaults: BTreeMap<String, String>,
+        mut copies: BTreeMap<String, i64>,
     ) -> ClusterSettings {
-        let settings = BrokerSettings { inherits: true, ..BrokerSettings::default() };
+        let is_protection = |name: &str| Safer::of(name).is_some() || name == DEFAULT_FACTOR;
+        defaults.retain(|name, value| !is_protection(name) || protects_more(name, value));
+        copies.retain(|name, ms| copies_protect_more(name, *ms));
+
+        let has_authorizer = self.groups.keys().any(|it| it.authorizer != AuthorizerMode::Off);
+        let authorizer = if has_authorizer { AuthorizerMode::On } else { AuthorizerMode::Off };
+        let settings = BrokerSettings { inherits: true, authorizer, ..BrokerSettings::default() };
 
         ClusterSettings { groups: [(settings, [broker].into())].into(), defaults, copies }
     }
@@ -117,12 +126,31 @@ impl ClusterSettings {
 
     /// Returns the value of a default that brokers inherit.
     pub fn inherited(&self, name: &str) -> Option<String> {
-        self.defaults.get(name).cloned().or_else(|| topic_defaults::built_in(name))
+        let is_chosen = |value: &&String| {
+            !follows_cluster(name) || protects_more(name, value) || self.is_set_by_all(name)
+        };
+
+        self.defaults
+            .get(name)
+            .filter(is_chosen)
+            .cloned()
+            .or_else(|| topic_defaults::if_unset(name))
+    }
+
+    /// Returns whether all brokers that do not inherit set a default or, without those, all brokers.
+    fn is_set_by_all(&self, name: &str) -> bool {
+        let all_inherit = self.groups.keys().all(|it| it.inherits);
+
+        self.groups.keys().all(|it| it.defaults.contains_key(name) || it.inherits && !all_inherit)
     }
 
     /// Returns the value of a default that the brokers with these settings have.
     pub fn value(&self, settings: &BrokerSettings, name: &str) -> Option<String> {
-        settings.default_of(name).or_else(|| self.inherited(name))
+        match settings.defaults.get(name) {
+            Some(value) => Some(value.clone()),
+            None if settings.inherits => self.inherited(name),
+            None => topic_defaults::if_unset(name),
+        }
     }
 }
 

@@ -10,6 +10,7 @@ use quipu_protocol::wire::error::ErrorCode;
 
 use crate::cluster::api_error::ApiError;
 use crate::cluster::balancer::operator_moves;
+use crate::cluster::default_replicas::BY_CLUSTER_SIZE;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::partition_memory::PartitionMemory;
 use crate::cluster::records::MetadataRecord;
@@ -24,8 +25,9 @@ pub const MAX_PARTITIONS: usize = 10_000;
 #[derive(Debug, Default)]
 pub struct Additions {
     records: Vec<MetadataRecord>,
-    /// The records for the partitions whose replicas the request has chosen.
-    pins: Vec<MetadataRecord>,
+    /// The records for the partitions whose replicas the request has chosen, and for the topics that get
+    /// more replicas later.
+    later: Vec<MetadataRecord>,
     partitions: usize,
     shown: BTreeSet<String>,
     memory: Option<PartitionMemory>,
@@ -69,9 +71,11 @@ impl Additions {
 
         self.has_room(partitions)?;
         let assigned = 0..topic.assignments.len();
+        let is_by_size = assigned.is_empty() && topic.replication_factor == BY_CLUSTER_SIZE;
         let record = topics::create(image, topic, id)?;
         self.check_memory(image, partitions)?;
         self.pin(image, id, assigned);
+        self.later.extend(image.grow_later(id).filter(|_| is_by_size));
         self.shown.insert(shown);
         Ok(self.add(partitions, record))
     }
@@ -103,12 +107,12 @@ impl Additions {
 
     /// Returns the records in the order in which they were added.
     pub fn into_records(self) -> Vec<MetadataRecord> {
-        self.records.into_iter().chain(self.pins).collect()
+        self.records.into_iter().chain(self.later).collect()
     }
 
     fn pin(&mut self, image: &MetadataImage, topic: TopicId, partitions: Range<usize>) {
         let logs = partitions.map(|index| LogId { topic, partition: index as i32 });
-        self.pins.extend(operator_moves::pin(image, logs.collect()));
+        self.later.extend(operator_moves::pin(image, logs.collect()));
     }
 
     fn has_room(&self, more: i32) -> Result<(), ApiError> {

@@ -1,12 +1,14 @@
-//! The defaults for topics that apply on a broker: its own, those that it inherits, and those of
-//! other brokers that keep more records.
+//! The defaults for topics that apply on a broker: its own, those that it remembers or inherits, and
+//! those of other brokers that keep more records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_base::config::topic_defaults::Safer;
+use quipu_base::config::security::AUTHORIZER;
+use quipu_base::config::topic_defaults::{NOT_SET, Safer};
 use quipu_base::config::{BrokerConfig, ConfigDef, Settings, topic_defaults};
 use quipu_protocol::ids::BrokerId;
 
+use crate::cluster::broker_settings::BrokerSettings;
 use crate::cluster::cluster_settings::ClusterSettings;
 use crate::cluster::image::{Configs, MetadataImage};
 use crate::cluster::records::ConfigOwner;
@@ -40,6 +42,7 @@ impl MetadataImage {
     ) -> (Settings, Vec<String>) {
         let mut settings = config.settings().clone();
         let ignored = settings.set_dynamic(&self.dynamic_configs(ConfigOwner::Cluster), own);
+        self.adopt_authorizer_and_rack(config.node_id, &mut settings);
         if self.safeguards.settings.is_empty() {
             return (settings, ignored);
         }
@@ -47,8 +50,9 @@ impl MetadataImage {
         // A dedicated controller reports none of its own, and checks the configs of topics with them.
         for def in topic_defaults::all() {
             let adopted = self.adopted(config, &settings, def);
-            if let Some(value) = adopted.filter(|it| Some(it) != settings.effective(def).as_ref()) {
-                settings.adopt(def, value);
+
+            if adopted.is_some() && adopted != topic_defaults::value_of(&settings, def) {
+                settings.adopt(def.name, adopted.as_deref().filter(|it| *it != NOT_SET));
             }
         }
         (settings, ignored)
@@ -83,7 +87,7 @@ impl MetadataImage {
             let values = self.values(cluster, def);
             let value = safest(def.name, &values).or_else(|| values.into_keys().next())?;
 
-            Some((def.name.to_owned(), value))
+            (value != NOT_SET).then(|| (def.name.to_owned(), value))
         };
 
         self.defaults_in_use().filter_map(in_effect).collect()
@@ -122,13 +126,18 @@ impl MetadataImage {
         def: &ConfigDef,
     ) -> Option<String> {
         let cluster = &self.safeguards.settings;
-        let mut names = def.synonyms.iter().map(|it| it.name).chain([def.name]);
-        let is_set = names.any(|name| settings.get(name).is_some());
+        let is_set = topic_defaults::is_set(settings, def);
+        let remembers = |reported: &BrokerSettings| {
+            let value = reported.defaults.get(def.name);
+            value.is_some_and(|it| topic_defaults::protects_more(def.name, it))
+        };
 
         let own = match cluster.of(config.node_id) {
             _ if !is_set && config.cluster.is_controller_only => cluster.inherited(def.name),
-            Some(reported) if !is_set && reported.inherits => cluster.value(reported, def.name),
-            _ => settings.effective(def),
+            Some(reported) if !is_set && (reported.inherits || remembers(reported)) => {
+                cluster.value(reported, def.name)
+            }
+            _ => topic_defaults::value_of(settings, def),
         }?;
 
         let Some(rule) = Safer::of(def.name) else { return Some(own) };
@@ -178,7 +187,9 @@ fn describe(name: &str, values: &Values) -> String {
 
     let result = match safest(name, values).as_deref() {
         Some("") => "none of them applies, so all records are kept".to_owned(),
+        Some(NOT_SET) => "the default applies on all, since it keeps more records".to_owned(),
         Some(value) => format!("{value} applies on all, since it keeps more records"),
+        None if name == AUTHORIZER => "if there are ACLs, all brokers enforce them".to_owned(),
         None => "each broker applies its own".to_owned(),
     };
     format!("{name} is {}; {result}", each.collect::<Vec<_>>().join(" and "))
@@ -187,7 +198,6 @@ fn describe(name: &str, values: &Values) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::broker_settings::BrokerSettings;
     use crate::cluster::records::MetadataRecord;
 
     const UNCLEAN: &str = "unclean.leader.election.enable";

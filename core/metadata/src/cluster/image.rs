@@ -129,6 +129,9 @@ impl MetadataImage {
             MetadataRecord::Remote(record) => self.remote.apply(record),
             MetadataRecord::RemoteStore { at, change } => self.remote.change_store(*at, change),
             MetadataRecord::Regrown(topic) => self.safeguards.regrowth.reached(*topic),
+            MetadataRecord::FactorWanted(topic, factor) => {
+                self.safeguards.regrowth.factors.insert(*topic, *factor);
+            }
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::LeaseGranted { .. } => {}
             MetadataRecord::LeaderEpochsRaised(epoch) => self.raise_leader_epochs(*epoch),

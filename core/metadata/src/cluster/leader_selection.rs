@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use quipu_base::config::min_isr::MinIsr;
 use quipu_protocol::ids::BrokerId;
 
+use crate::cluster::default_replicas::MinIsrRule;
 use crate::cluster::partition::{PartitionChange, PartitionState, lowers_factor};
 
 /// How a leader is chosen (Kafka: `PartitionChangeBuilder.Election`).
@@ -29,7 +29,7 @@ pub struct ChangeContext<'a> {
     /// shutting down.
     pub acceptable: &'a dyn Fn(BrokerId) -> bool,
     /// `min.insync.replicas` of the topic.
-    pub min_isr: MinIsr,
+    pub min_isr: MinIsrRule,
     /// How a leader is chosen.
     pub election: Election,
     /// The replica that has lost records, if there is one.
@@ -146,7 +146,7 @@ fn ordered(replicas: &[BrokerId], is: impl Fn(BrokerId) -> bool) -> Vec<BrokerId
 
 /// Returns whether enough replicas are in sync for the high watermark to move.
 fn commits(state: &PartitionState, context: &ChangeContext<'_>) -> bool {
-    context.min_isr.check(state.isr.len(), state.replicas.len()).is_ok()
+    context.min_isr.of_partition(state).check(state.isr.len(), state.replicas.len()).is_ok()
 }
 
 /// Sets the eligible leader replicas. While the ISR is smaller than min.insync.replicas, the high

@@ -167,6 +167,11 @@ impl PartitionState {
         self.replicas.iter().copied().filter(|b| !self.adding.contains(b)).collect()
     }
 
+    /// Returns the number of those replicas.
+    pub fn settled_replicas(&self) -> usize {
+        self.replicas.len() - self.adding.len()
+    }
+
     /// Returns the replicas without those that a reassignment removes.
     pub fn target_replicas(&self) -> Vec<BrokerId> {
         self.replicas.iter().copied().filter(|b| !self.removing.contains(b)).collect()

@@ -66,7 +66,7 @@ struct Rack {
 /// Returns the racks ordered by name, those without an unfenced broker last.
 fn racks(brokers: &BTreeMap<BrokerId, Registration>) -> Vec<Rack> {
     let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
-    for (id, broker) in brokers.iter().filter(|(_, r)| !r.stopping && !r.is_controller_only()) {
+    for (id, broker) in brokers.iter().filter(|(_, r)| r.takes_replicas()) {
         let rack = racks.entry(broker.rack.as_deref()).or_default();
         if broker.fenced { &mut rack.fenced } else { &mut rack.unfenced }.push(*id);
     }

@@ -227,12 +227,14 @@ pub enum MetadataRecord {
         /// The change.
         change: Box<StoreChange>,
     },
-    /// A restored cluster has as many replicas of a topic as its original had, or without a topic as
-    /// many voters.
+    /// A topic gets no more replicas as brokers join. Without a topic: a restored cluster has as many
+    /// voters as its original had.
     Regrown(Option<TopicId>),
     /// The cluster goes on with copies of its directories. Every leader from now on has at least this
     /// leader epoch, which no other history of those directories has used.
     LeaderEpochsSkipped(LeaderEpoch),
+    /// A topic gets more replicas as brokers join, up to this number. From feature level 15 on.
+    FactorWanted(TopicId, usize),
 }
 
 impl From<BalancerRecord> for MetadataRecord {

@@ -87,6 +87,11 @@ impl Registration {
         }
     }
 
+    /// Returns whether a new partition may have a replica on it, even if it is fenced.
+    pub fn takes_replicas(&self) -> bool {
+        !self.stopping && !self.is_controller_only()
+    }
+
     /// Returns whether this is the registration of a standalone broker.
     pub fn is_alone(&self) -> bool {
         self.peer.is_none()

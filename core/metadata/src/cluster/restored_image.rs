@@ -11,7 +11,6 @@ use quipu_storage::remote::keys::{ManifestId, Owner};
 
 use crate::cluster::balancer::state::BalancerRecord;
 use crate::cluster::broker_settings::AuthorizerMode;
-use crate::cluster::cluster_settings::ClusterSettings;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::partition::PartitionState;
 use crate::cluster::producer_ids::first_id_of;
@@ -95,7 +94,7 @@ impl MetadataImage {
         let mut copies = self.safeguards.settings.copies.clone();
         copies.extend((interval_ms > 0).then(|| (UPLOAD_INTERVAL.to_owned(), interval_ms)));
         image.safeguards.settings =
-            ClusterSettings::restored(broker, self.defaults_in_effect(), copies);
+            self.safeguards.settings.restored(broker, self.defaults_in_effect(), copies);
 
         // The old brokers may have had a longer retention in their files.
         if !self.has_settings() {

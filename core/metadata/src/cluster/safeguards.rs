@@ -25,7 +25,7 @@ pub struct Safeguards {
     pub(super) doubted_leaders: BTreeMap<LogId, LeaderEpoch>,
     /// The replicas that reassignments under way are adding, as far as they have been in sync.
     once_in_sync: BTreeMap<LogId, BTreeSet<BrokerId>>,
-    /// What a restored cluster has yet to get back.
+    /// The replicas and voters that the cluster has yet to get.
     pub regrowth: Regrowth,
     /// The lowest epoch of a new leader since the cluster last went on with copies, or 0.
     pub(super) skipped_to: LeaderEpoch,

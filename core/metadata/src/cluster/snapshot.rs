@@ -134,6 +134,13 @@ mod tests {
     }
 
     #[test]
+    fn wanted_factor_has_a_frozen_record() {
+        let record = MetadataRecord::FactorWanted(TopicId([7; 16]), 3);
+
+        assert_eq!(record.encode(), bytes("01200707070707070707070707070707070703"));
+    }
+
+    #[test]
     fn unknown_snapshot_format_is_refused() {
         let told = MetadataImage::decode(&[99, 0]).unwrap_err().to_string();
         assert!(told.contains("Some(99)"), "{told}");

@@ -8,6 +8,7 @@ use quipu_protocol::mix::mix;
 use quipu_protocol::wire::error::ErrorCode;
 
 use crate::cluster::api_error::ApiError;
+use crate::cluster::default_replicas::BY_CLUSTER_SIZE;
 use crate::cluster::image::{Configs, MetadataImage, Topic};
 use crate::cluster::placement::place;
 use crate::cluster::records::MetadataRecord;
@@ -20,7 +21,7 @@ pub struct NewTopic {
     pub name: String,
     /// The number of partitions.
     pub partitions: i32,
-    /// The number of replicas of each partition.
+    /// The number of replicas of each partition, or [`BY_CLUSTER_SIZE`].
     pub replication_factor: i16,
     /// The replicas of each partition, if the request assigns them.
     pub assignments: Vec<(i32, Vec<i32>)>,
@@ -56,7 +57,10 @@ pub(super) fn create(
     }
 
     let replicas = if topic.assignments.is_empty() {
-        let factor = replication_factor(topic.replication_factor)?;
+        let factor = match topic.replication_factor {
+            BY_CLUSTER_SIZE => image.default_factor(),
+            asked => replication_factor(asked)?,
+        };
         place(&image.uncordoned_brokers(), 0..partition_count(topic.partitions)?, factor, seed(id))?
     } else {
         given(&topic, image)?

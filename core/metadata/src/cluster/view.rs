@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use quipu_base::config::min_isr::MinIsr;
 use quipu_base::config::{BrokerConfig, TopicConfig};
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, TopicId};
 
+use crate::cluster::default_replicas::MinIsrRule;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::leader_selection;
 use crate::cluster::leader_selection::{ChangeContext, Election, Lost, Target};
@@ -76,8 +76,10 @@ impl<'a> ControllerView<'a> {
     }
 
     /// Returns `min.insync.replicas` and `unclean.leader.election.enable` of a topic.
-    fn rules_of(&self, topic: &Topic) -> (MinIsr, bool) {
-        let of = |config: &TopicConfig| (MinIsr::of(config), config.unclean_leader_election);
+    fn rules_of(&self, topic: &Topic) -> (MinIsrRule, bool) {
+        let of = |config: &TopicConfig| {
+            (self.image.min_isr_rule(config), config.unclean_leader_election)
+        };
         if topic.configs.is_empty() {
             return of(self.config.topic_defaults());
         }
@@ -142,7 +144,7 @@ impl<'a> ControllerView<'a> {
         let state = self.image.partition(log).filter(|state| state.has_in_sync_follower(broker))?;
 
         let (min_isr, _) = self.rules_of(topic);
-        min_isr.check(state.isr.len() - 1, state.replicas.len()).ok()?;
+        min_isr.of_partition(state).check(state.isr.len() - 1, state.replicas.len()).ok()?;
 
         let target = Target::of(state).without(broker);
         self.change((topic, log.partition, state), target, None)

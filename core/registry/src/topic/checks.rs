@@ -31,7 +31,13 @@ const TOPIC: i8 = 2;
 pub(super) enum Check {
     ForeignGroup,
     Replicas,
-    Creation { replicas: usize },
+    /// Whether the cluster's default gives as many replicas. A small cluster may add more to it later.
+    DefaultReplicas {
+        replicas: usize,
+    },
+    Creation {
+        replicas: Option<usize>,
+    },
     Compaction,
 }
 
@@ -58,6 +64,10 @@ impl Check {
             }
             Check::Replicas => {
                 step.call(Target::Any, metadata_of(Some(&[CONSUMER_OFFSETS.into()])))
+            }
+            Check::DefaultReplicas { .. } => {
+                let trial = CreateTopicsRequest { validate_only: true, ..creation(topic, None) };
+                step.call(Target::Controller, trial)
             }
             Check::Creation { replicas } => {
                 step.call(Target::Controller, creation(topic, replicas))
@@ -90,7 +100,9 @@ impl Check {
                     step.settings.foreign_group
                 )
             }
-            Check::Replicas | Check::Creation { .. } => format!("create topic {topic}"),
+            Check::Replicas | Check::DefaultReplicas { .. } | Check::Creation { .. } => {
+                format!("create topic {topic}")
+            }
             Check::Compaction => format!("describe the configs of topic {topic}"),
         };
 
@@ -99,8 +111,15 @@ impl Check {
                 check_alone(&groups, &doing)?;
                 Ok(Passed::Next(if has_topic { Check::Compaction } else { Check::Replicas }))
             }
-            Response::Metadata(metadata) => {
-                Ok(Passed::Next(Check::Creation { replicas: replicas(&metadata) }))
+            Response::Metadata(metadata) => Ok(Passed::Next(match replicas(&metadata) {
+                replicas @ ..REPLICAS => Check::DefaultReplicas { replicas },
+                replicas => Check::Creation { replicas: Some(replicas) },
+            })),
+            Response::CreateTopics(trial) if let Check::DefaultReplicas { replicas } = self => {
+                let is_enough = trial.topics.first().is_some_and(|topic| {
+                    topic.error_code.is_none() && topic.replication_factor >= replicas as i16
+                });
+                Ok(Passed::Next(Check::Creation { replicas: (!is_enough).then_some(replicas) }))
             }
             Response::CreateTopics(created) => {
                 let code = created.topics.first().ok_or_else(Failure::incomplete)?.error_code;
@@ -145,14 +164,14 @@ fn replicas(metadata: &MetadataResponse) -> usize {
     of_offsets.unwrap_or(REPLICAS.min(metadata.brokers.len()))
 }
 
-fn creation(name: String, replicas: usize) -> CreateTopicsRequest {
+fn creation(name: String, replicas: Option<usize>) -> CreateTopicsRequest {
     let mut configs = vec![
         (CLEANUP_POLICY, "compact"),
         ("unclean.leader.election.enable", "false"),
         // So no change is refused because two clocks differ.
         ("message.timestamp.type", "LogAppendTime"),
     ];
-    configs.extend((replicas >= REPLICAS).then_some(("min.insync.replicas", "2")));
+    configs.extend((replicas >= Some(REPLICAS)).then_some(("min.insync.replicas", "2")));
     let config = |(name, value): (&str, &str)| CreatableTopicConfig {
         name: name.into(),
         value: Some(value.into()),
@@ -161,7 +180,7 @@ fn creation(name: String, replicas: usize) -> CreateTopicsRequest {
     let topic = CreatableTopic {
         name,
         num_partitions: 1,
-        replication_factor: replicas as i16,
+        replication_factor: replicas.map_or(-1, |count| count as i16),
         configs: configs.into_iter().map(config).collect(),
         ..Default::default()
     };

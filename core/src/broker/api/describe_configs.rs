@@ -5,11 +5,13 @@
 //! must be asked for by name.
 
 use quipu_base::config::broker_table::broker_def;
+use quipu_base::config::describe::show_default;
 use quipu_base::config::describe::{
     describe_group, describe_some_of_broker, describe_some_of_topic,
 };
 use quipu_base::config::listener_security::split_store_config;
 use quipu_base::config::log_levels::LogLevels;
+use quipu_base::config::remote::UPLOAD_INTERVAL;
 use quipu_base::config::{
     BrokerConfig, ConfigEntry, Kind, Settings, Source, client_metrics, describe_broker,
 };
@@ -174,11 +176,18 @@ fn described(
                     .map(|t| describe_some_of_topic(metadata.config(), &t.configs, is_wanted))
                     .unwrap_or_default();
 
+                if let Some(topic) = topic {
+                    metadata.image().show_default_min_isr(&mut entries, topic);
+                }
                 entries.extend(status_configs::of_topic(metadata.config(), named));
                 (entries, Vec::new())
             }
             ConfigOwner::Broker(id) if id == metadata.me() => {
                 let mut entries = describe_some_of_broker(metadata.config(), is_wanted);
+                metadata.image().show_default_replicas(&mut entries);
+                if let Some(ms) = metadata.config().remote.upload_interval_ms {
+                    show_default(&mut entries, UPLOAD_INTERVAL, || ms as usize);
+                }
                 entries.extend(status_configs::entries(router, step.history(), step.now, named));
 
                 let mut own =

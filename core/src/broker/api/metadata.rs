@@ -59,7 +59,7 @@ pub(crate) fn handle(
     } else {
         let mut create = |name: &str| {
             context.step.audit().ask_first(name, context.client);
-            let shape = TopicShape::of(metadata.config());
+            let shape = TopicShape::of(metadata);
             controller.auto_create(metadata, node, context.step, name, shape, &mut additions)
         };
 

@@ -97,7 +97,7 @@ fn fetch(trio: &mut Trio, share_session_epoch: i32, how: Option<i8>) {
 /// Returns the value and the headers of each dead letter on the disks.
 fn letters(trio: &Trio) -> Vec<String> {
     let log = trio.rigs[2].log("dlq.t", 0);
-    let batches = trio.rigs.iter().filter_map(|rig| rig.disk.get(&log)).flatten();
+    let batches = trio.rigs.iter().find_map(|rig| rig.disk.get(&log)).into_iter().flatten();
     let records = batches.flat_map(|batch| Records::read_all(batch, 1 << 20).unwrap());
 
     let texts = records.map(|record| {

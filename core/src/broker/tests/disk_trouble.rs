@@ -331,7 +331,7 @@ fn broker_that_stalls_while_it_starts_holds_no_requests() {
 
 #[test]
 fn full_leader_hands_over_while_another_disk_has_room() {
-    let mut trio = Trio::new();
+    let mut trio = Trio::with(&[("min.insync.replicas", "1")]);
     let log = led_by(&mut trio, 0);
     for full in 0..3 {
         trio.rigs[full].free_bytes = 0;

@@ -3,13 +3,14 @@
 
 use quipu_base::caller::{Caller, Client, FormerUser};
 use quipu_base::config::security::AUTHORIZERS;
-use quipu_base::health::problem::Problem;
+use quipu_base::security::acl::Acl;
 use quipu_base::security::acl::Operation::{self, Read, Write};
 use quipu_base::security::acl::PatternType::{self, Literal, Prefixed};
 use quipu_base::security::acl::Permission::{self, Allow, Deny};
 use quipu_base::security::acl::ResourceType;
 use quipu_base::security::scram::Scram;
-use quipu_base::security::state::ScramName;
+use quipu_base::security::state::{ScramName, SecurityRecord};
+use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_protocol::wire::{self, ErrorCode, Response, messages as m};
 use quipu_step::interface::{Input, Note, Request};
@@ -254,31 +255,44 @@ fn controller_counts_the_mutations_of_each_user() {
 }
 
 #[test]
-fn broker_that_has_lost_its_authorizer_reports_it() {
-    let mut trio = Trio::with(&SECURED);
-    let at = trio.others()[0];
-    let restart_with = |trio: &mut Trio, settings| {
+fn all_brokers_enforce_acls_until_all_switch_them_off() {
+    let mut trio = Trio::new();
+    let restart_with = |trio: &mut Trio, at, settings| {
         trio.start_with(settings);
         trio.restart(at);
         trio.run(15_000);
-        trio.problems(at).contains(&Problem::AclsIgnored)
     };
-    assert!(!restart_with(&mut trio, &[]), "there is no ACL yet");
+    let denies = |trio: &mut Trio, at: usize| {
+        let request = m::describe_acls::DescribeAclsRequest::default();
+        let Response::DescribeAcls(told) = ask(&mut trio.rigs[at], "bob", request) else {
+            panic!()
+        };
+        told.error_code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+    };
 
-    let creations = vec![m::create_acls::AclCreation {
-        resource_type: ResourceType::Topic as i8,
-        resource_name: "a".into(),
-        resource_pattern_type: Literal as i8,
-        principal: "User:ann".into(),
-        host: "*".into(),
-        operation: Read as i8,
-        permission_type: Allow as i8,
-    }];
-    let leader = trio.leader();
-    trio.rigs[leader].send(m::create_acls::CreateAclsRequest { creations });
+    let off = [("authorizer.class.name", "")];
+    restart_with(&mut trio, 0, &SECURED);
+    assert_eq!([0, 1].map(|at| denies(&mut trio, at)), [true, false], "there is no ACL yet");
 
-    assert!(restart_with(&mut trio, &[]));
-    assert!(!restart_with(&mut trio, &SECURED));
+    let creation = Acl {
+        resource: ResourceType::Topic,
+        pattern: Literal,
+        name: "a".to_owned(),
+        principal: "User:ann".to_owned(),
+        host: "*".to_owned(),
+        operation: Read,
+        permission: Allow,
+    };
+    trio.decide_records(vec![MetadataRecord::Security(SecurityRecord::AclCreated(creation))]);
+    trio.run(2_000);
+    assert!(denies(&mut trio, 1));
+
+    restart_with(&mut trio, 0, &[]);
+    restart_with(&mut trio, 1, &off);
+    assert_eq!([0, 1, 2].map(|at| denies(&mut trio, at)), [true; 3]);
+
+    restart_with(&mut trio, 0, &off);
+    assert_eq!([0, 1, 2].map(|at| denies(&mut trio, at)), [false; 3]);
 }
 
 #[test]

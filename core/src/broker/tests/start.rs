@@ -21,7 +21,7 @@ pub(super) fn restart(rig: Rig) -> Rig {
     restart_as(rig, &[])
 }
 
-fn restart_as(rig: Rig, settings: &[(&str, &str)]) -> Rig {
+pub(super) fn restart_as(rig: Rig, settings: &[(&str, &str)]) -> Rig {
     let found = |(log, batches): (&LogId, &Vec<Batch>)| RecoveredLog {
         known_at: rig.known.get(log).copied(),
         ..recovered(*log, batches)

@@ -2,15 +2,16 @@
 
 use quipu_base::balancer::plan::DiskUsage;
 use quipu_base::caller::FormerUser;
-use quipu_base::config::BrokerConfig;
 use quipu_log::replica::isr::{NotChanged, Proposal};
 use quipu_log::replica::messages::{
     FetchResult, Incarnation, ReplicaAnswer, ReplicaFetch, ReplicaFlushed,
 };
+use quipu_metadata::Metadata;
 use quipu_metadata::cluster::broker_registration::RegistrationRequest;
 use quipu_metadata::cluster::broker_settings::BrokerSettings;
 use quipu_metadata::cluster::clock_check::ClockVerdict;
 use quipu_metadata::cluster::compaction_watermarks::CompactedLog;
+use quipu_metadata::cluster::default_replicas::{BY_CLUSTER_SIZE, DEFAULT_REPLICAS_LEVEL};
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::heartbeats::{BrokerControlState, Heartbeat};
 use quipu_metadata::cluster::log_comparison::LogReport;
@@ -465,7 +466,15 @@ pub const HAND_OVER_REPEAT_MS: i64 = 1_000;
 
 impl TopicShape {
     /// Returns the shape that a broker's configs give a topic on first use.
-    pub fn of(config: &BrokerConfig) -> TopicShape {
-        TopicShape { partitions: config.num_partitions, factor: config.default_replication_factor }
+    pub fn of(metadata: &Metadata) -> TopicShape {
+        let image = metadata.image();
+
+        // A controller of the previous release needs a number.
+        let factor = match metadata.config().default_replication_factor {
+            Some(configured) => configured,
+            None if image.level() >= DEFAULT_REPLICAS_LEVEL => BY_CLUSTER_SIZE,
+            None => image.default_factor() as i16,
+        };
+        TopicShape { partitions: metadata.config().num_partitions, factor }
     }
 }

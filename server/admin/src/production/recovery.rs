@@ -1,16 +1,16 @@
 //! Checks that the cluster finds damage, replaces a lost broker, and can be restored.
 
 use quipu_base::config::balancer::BalancerMode;
-use quipu_base::config::remote::DELETE_DELAY;
+use quipu_base::config::remote::{DELETE_DELAY, UPLOAD_INTERVAL};
+use quipu_base::config::topic_defaults::REPLICAS;
 use quipu_base::health::code::Code;
 use quipu_base::text::{duration, size};
 
 use crate::production::facts::{Broker, Facts, NO_COPY};
 use crate::production::finding::{Finding, Level, Remedy, named, or_passed};
-use crate::production::replication::{REPLICAS, alter_each, topics};
+use crate::production::replication::{alter_each, topics};
 
 const SCRUB_INTERVAL: &str = "quipu.scrub.interval.ms";
-const UPLOAD_INTERVAL: &str = "quipu.remote.upload.interval.ms";
 
 pub(super) fn room_to_heal(facts: &Facts) -> Vec<Finding> {
     let idle = facts.balancer.filter(|mode| *mode != BalancerMode::On).map(|_| {
@@ -116,12 +116,14 @@ pub(super) fn restore_point(facts: &Facts) -> Vec<Finding> {
         Some(age_ms) => Finding::passed(format!("the restore point is {} old", duration(age_ms))),
         None if lacks("quipu.remote.storage.url") => Finding::warning(
             format!("there is no bucket, {none}"),
-            Remedy::restart(&all, &["quipu.remote.storage.url=s3://BUCKET/PREFIX", &interval]),
+            Remedy::restart(&all, &["quipu.remote.storage.url=s3://BUCKET/PREFIX"]),
         ),
-        None if lacks(UPLOAD_INTERVAL) => Finding::warning(
-            format!("only old records of tiered topics go to the bucket, {none}"),
-            Remedy::restart(&all, &[&interval]),
-        ),
+        None if facts.brokers.iter().all(|it| it.number(UPLOAD_INTERVAL) < Some(0)) => {
+            Finding::warning(
+                format!("only old records of tiered topics go to the bucket, {none}"),
+                Remedy::restart(&all, &[&interval]),
+            )
+        }
         None => Finding::warning("the first copies in the bucket are not complete yet", look()),
     };
 

@@ -2,15 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::config::topic_defaults::{DEFAULT_FACTOR, IN_SYNC, REPLICAS};
 use quipu_base::health::finding::MIN_INSYNC;
 use quipu_base::text::counted;
+use quipu_base::topic_names::{GROUP_OFFSETS, SHARE_STATE, TRANSACTION_STATE};
 
 use crate::production::facts::{Broker, Facts, Topic, UNCLEAN};
 use crate::production::finding::{Finding, Level, Remedy, named, or_passed};
 
-/// The replicas that a partition should have, and those that a write should wait for.
-pub(super) const REPLICAS: usize = 3;
-const IN_SYNC: usize = 2;
+/// The settings with which internal topics get their replicas, and those that a write waits for.
+const INTERNAL_FACTORS: [(&str, &str); 3] = [
+    (GROUP_OFFSETS, "offsets.topic.replication.factor"),
+    (TRANSACTION_STATE, "transaction.state.log.replication.factor"),
+    (SHARE_STATE, "share.coordinator.state.topic.replication.factor"),
+];
+const INTERNAL_MINIMUMS: [(&str, &str); 2] = [
+    (TRANSACTION_STATE, "transaction.state.log.min.isr"),
+    (SHARE_STATE, "share.coordinator.state.topic.min.isr"),
+];
 /// The most topics that a finding names.
 const NAMED: usize = 10;
 
@@ -44,7 +53,7 @@ pub(super) fn factors(facts: &Facts) -> Vec<Finding> {
         Finding::failed(text, Remedy::add_broker())
     });
 
-    let default = is_below(facts, "default.replication.factor", REPLICAS).map(|ids| {
+    let default = is_below(facts, DEFAULT_FACTOR, REPLICAS).map(|ids| {
         Finding::failed(
             format!("new topics get fewer than three replicas: default.replication.factor is lower on {}", named(&ids)),
             Remedy::for_all_brokers("default.replication.factor=3"),
@@ -61,7 +70,8 @@ pub(super) fn factors(facts: &Facts) -> Vec<Finding> {
         )
     });
 
-    let all = [brokers, default, topics].into_iter().flatten();
+    let internal = of_future_topics(facts, &INTERNAL_FACTORS, REPLICAS);
+    let all = [brokers, default, topics].into_iter().flatten().chain(internal);
     or_passed(all, "all topics, and new ones, have at least three replicas")
 }
 
@@ -96,8 +106,9 @@ pub(super) fn min_insync(facts: &Facts) -> Vec<Finding> {
         remedies: alter_each(&names, &setting),
     });
 
+    let internal = of_future_topics(facts, &INTERNAL_MINIMUMS, IN_SYNC);
     or_passed(
-        [default, low, high].into_iter().flatten(),
+        [default, low, high].into_iter().flatten().chain(internal),
         "acks=all waits for at least two replicas",
     )
 }
@@ -173,8 +184,29 @@ pub(super) fn racks(facts: &Facts) -> Vec<Finding> {
     )
 }
 
+/// Finds the settings that are too low for internal topics which do not exist yet.
+fn of_future_topics(facts: &Facts, settings: &[(&str, &str)], least: usize) -> Vec<Finding> {
+    let future =
+        settings.iter().filter(|(topic, _)| facts.topics.iter().all(|it| it.name != *topic));
+
+    let findings = future.filter_map(|(topic, config)| {
+        let ids = is_below(facts, config, least)?;
+        let text = format!(
+            "{config} is below {least} on {}, and {topic} will be created with it",
+            named(&ids)
+        );
+
+        Some(Finding::failed(text, Remedy::restart(&ids, &[&format!("{config}={least}")])))
+    });
+    findings.collect()
+}
+
+/// Returns the brokers on which a number of replicas is too low. In a cluster that is too small, the
+/// defaults are lower too, and only a further broker helps.
 fn is_below(facts: &Facts, config: &str, least: usize) -> Option<Vec<i32>> {
-    facts.brokers_where(|broker: &Broker| broker.number(config).is_some_and(|it| it < least as i64))
+    let is_low = |broker: &Broker| broker.number(config).is_some_and(|it| it < least as i64);
+
+    facts.brokers_where(is_low).filter(|_| facts.size() >= REPLICAS)
 }
 
 pub(super) fn alter_each(names: &[&str], setting: &str) -> Vec<Remedy> {

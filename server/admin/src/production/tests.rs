@@ -122,6 +122,17 @@ fn too_few_copies_fail() {
 }
 
 #[test]
+fn internal_topic_with_too_few_copies_fails_before_it_exists() {
+    for (name, setting, remedy) in [
+        ("factors", "offsets.topic.replication.factor", "factor=3"),
+        ("factors", "transaction.state.log.replication.factor", "factor=3"),
+        ("min_insync", "transaction.state.log.min.isr", "min.isr=2"),
+    ] {
+        check(|it| set(it, setting, "1"), (name, Level::Failed), remedy);
+    }
+}
+
+#[test]
 fn settings_that_allow_a_loss_fail() {
     let failed = ("durability", Level::Failed);
 
@@ -215,7 +226,7 @@ fn cluster_that_cannot_heal_is_found() {
 fn old_scrubs_and_restore_points_are_found() {
     let late = Problem::RestorePointOld { age_ms: Some(900_000), interval_ms: 60_000 };
     let without_copies = |it: &mut Facts| {
-        set(it, "quipu.remote.upload.interval.ms", "");
+        set(it, "quipu.remote.upload.interval.ms", "-1");
         it.brokers
             .iter_mut()
             .flat_map(|it| &mut it.status)

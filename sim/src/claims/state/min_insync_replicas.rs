@@ -1,5 +1,8 @@
-//! S7: nothing is committed while the ISR is smaller than `min.insync.replicas` (KIP-966).
+//! S7: nothing is committed while the ISR is smaller than `min.insync.replicas` (KIP-966). If
+//! nobody sets that, it is 2 from three replicas on. Replicas that are being added do not count.
 
+use quipu_base::config::topic_defaults::MIN_ISR;
+use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::LogId;
 use quipu_step::interface::{Effect, Note};
 
@@ -33,8 +36,18 @@ impl Claim for MinInsyncReplicas {
         else {
             return Ok(());
         };
-        let asked = topic.configs.get("min.insync.replicas").and_then(|value| value.parse().ok());
-        let needed = asked.unwrap_or(1).min(state.replicas.len());
+        let asked = topic.configs.get(MIN_ISR).and_then(|value| value.parse().ok());
+        let is_set_on_brokers = image.safeguards().settings.is_set(MIN_ISR)
+            || scene.broker.settings().get(MIN_ISR).is_some();
+
+        let needed = if image.level() <= FeatureLevel::OLDEST {
+            asked.unwrap_or(1).min(state.replicas.len())
+        } else {
+            let replicas = state.original_replicas().len();
+            let default = if replicas >= 3 && !is_set_on_brokers { 2 } else { 1 };
+
+            asked.unwrap_or(default).min(replicas)
+        };
         enough(state.isr.len(), needed).map_err(|why| {
             format!("{}-{}: {high} is committed, but {why}", topic.name, log.partition)
         })

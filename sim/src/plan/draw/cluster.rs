@@ -368,8 +368,10 @@ mod tests {
 
     #[test]
     fn every_broker_has_faults_and_few_have_damage() {
-        let plans: Vec<Plan> =
-            (0..1_000).map(|seed| Plan::draw_cluster(seed, [3, 5][seed as usize % 2])).collect();
+        let plans: Vec<Plan> = (0..1_000)
+            .map(|seed| Plan::draw_cluster(seed, [3, 5][seed as usize % 2]))
+            .map(super::super::omissions::with_drawn_omissions)
+            .collect();
         let mut named = std::collections::BTreeSet::new();
         for plan in &plans {
             let mut damaged = std::collections::BTreeSet::new();

@@ -11,7 +11,7 @@ use quipu_storage::{FreshIdentity, StoreOptions};
 
 use super::{Around, Server, Started};
 use crate::claims::connections;
-use crate::plan::settings;
+use crate::plan::settings_without;
 use crate::rng::Rng;
 use crate::world::process::Process;
 
@@ -63,7 +63,7 @@ impl Server {
 
         self.volumes.edit(&mut configs);
 
-        let config = BrokerConfig::new(settings(&configs));
+        let config = BrokerConfig::new(settings_without(&configs, &self.left_out_configs));
         let supports = match around.queue.now() < self.upgraded_at_ms * 1000 {
             true => FeatureLevel::OLDEST,
             false => FeatureLevel::NEWEST,

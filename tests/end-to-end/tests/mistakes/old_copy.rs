@@ -20,8 +20,8 @@ fn old_copy_is_not_elected_before_the_newer_replica_returns() {
 }
 
 #[test]
-fn old_copy_is_not_elected_without_min_insync_replicas() {
-    come_back_with_copy(&[]);
+fn old_copy_is_not_elected_if_one_replica_is_enough() {
+    come_back_with_copy(&["min.insync.replicas=1"]);
 }
 
 fn come_back_with_copy(configs: &[&str]) {

@@ -13,13 +13,15 @@ pub(super) const TOPICS: &[ConfigDef] = &[
     def("num.partitions", Int, "1")
         .at_least(1)
         .doc("Partitions of a topic created without a number."),
-    def("default.replication.factor", Int, "1")
-        .at_least(1)
-        .doc("Replicas of a topic created without a number."),
+    def("default.replication.factor", Int, "1").at_least(1).doc(
+        "Replicas of a topic created without a number. If not set: one on each broker, up to 3.",
+    ),
     def("auto.create.topics.enable", Boolean, "true")
         .doc("Whether a client that asks for a topic creates it."),
     def("delete.topic.enable", Boolean, "true").doc("Whether topics can be deleted."),
-    def("min.insync.replicas", Int, "1").at_least(1).doc("Default of the topic config."),
+    def("min.insync.replicas", Int, "1")
+        .at_least(1)
+        .doc("Default of the topic config. If not set: 2 from three replicas on."),
     def("max.decompressed.message.bytes", Int, "2147483639")
         .valid(Valid::Between(1, 2_147_483_639))
         .doc("Default of the topic config."),

@@ -37,10 +37,13 @@ pub(super) const STORE: &[ConfigDef] = &[
 
 /// Uploads and reads.
 pub(super) const TIERING: &[ConfigDef] = &[
-    unset("quipu.remote.upload.interval.ms", Long).at_least(1000).at_start().doc(
-        "If it is set, the records of all topics are copied to the bucket within this time, \
-             for a restore.",
-    ),
+    unset("quipu.remote.upload.interval.ms", Long)
+        .valid(Valid::MinusOneOr(1000, i64::MAX))
+        .at_start()
+        .doc(
+            "All records are copied to the bucket within this time; -1 for never. A first bucket \
+         begins with a minute.",
+        ),
     unset("quipu.remote.delete.delay.ms", Long)
         .at_least(0)
         .at_start()

@@ -59,7 +59,7 @@ pub(super) const REPLICAS: &[ConfigDef] = &[
     ),
     unset("broker.rack", String)
         .at_start()
-        .doc("The rack or zone of this broker. Replicas are spread over racks."),
+        .doc("The rack or zone of this broker; empty removes it. Replicas are spread over racks."),
     unset("replica.selector.class", String)
         .valid(Valid::OneOf(&["", LEADER_SELECTOR, RACK_SELECTOR]))
         .at_start()

@@ -7,7 +7,7 @@ use crate::config::definition::{ConfigDef, def, unset};
 pub(super) const SECURITY: &[ConfigDef] = &[
     def("authorizer.class.name", String, "")
         .at_start()
-        .doc("Kafka's StandardAuthorizer enables ACLs."),
+        .doc("Kafka's StandardAuthorizer enables ACLs. Only an empty value disables them again."),
     unset("super.users", String)
         .at_start()
         .hidden()

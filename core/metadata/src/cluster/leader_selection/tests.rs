@@ -28,7 +28,7 @@ fn after(state: &PartitionState, target: Target, rules: &Rules) -> PartitionStat
     let awake = |b: BrokerId| rules.awake.contains(&b.0);
     let context = ChangeContext {
         acceptable: &awake,
-        min_isr: MinIsr::new(rules.min_isr),
+        min_isr: MinIsrRule::Fixed(rules.min_isr),
         election: rules.election,
         lost: rules.lost,
     };
@@ -193,7 +193,7 @@ fn unchanged_state_gives_no_change() {
     let awake = |_: BrokerId| true;
     let context = ChangeContext {
         acceptable: &awake,
-        min_isr: MinIsr::new(1),
+        min_isr: MinIsrRule::Fixed(1),
         election: Election::Online,
         lost: None,
     };

@@ -2,15 +2,6 @@
 
 {{/* The same for all brokers and for any number of them, so that scaling restarts none. */}}
 {{- define "quipu.serverProperties" -}}
-{{- $factor := min .Values.replicas 3 }}
-{{- $defaults := dict
-  "default.replication.factor" $factor
-  "offsets.topic.replication.factor" $factor
-  "transaction.state.log.replication.factor" $factor
-  "min.insync.replicas" (min .Values.replicas 2)
-  "transaction.state.log.min.isr" (min .Values.replicas 2)
-}}
-
 {{- $fixed := dict "log.dirs" "/var/lib/quipu" "quipu.voters" (include "quipu.voters" .) }}
 {{- if .Values.security.enabled }}
 {{- $fixed = merge $fixed (dict
@@ -40,7 +31,7 @@
 {{- end }}
 
 {{- /* toJson keeps Helm from printing a large number as 6.048e+08. */}}
-{{- range $name, $value := mergeOverwrite $defaults .Values.config $fixed }}
+{{- range $name, $value := mergeOverwrite (dict) .Values.config $fixed }}
 {{ $name }}={{ kindIs "string" $value | ternary $value (toJson $value) }}
 {{- end }}
 {{- end }}

@@ -89,6 +89,13 @@ final class Translations {
         settings.keySet().removeAll(List.of("controller.quorum.voters", "controller.quorum.bootstrap.servers"));
         settings.put("quipu.peer.tls", "off");
         settings.putIfAbsent("broker.heartbeat.interval.ms", "25");
+
+        // Kafka's defaults. A dedicated controller inherits them from the brokers.
+        if (settings.getOrDefault("process.roles", "broker").contains("broker")) {
+            settings.putIfAbsent("default.replication.factor", "1");
+            settings.putIfAbsent("min.insync.replicas", "1");
+        }
+
         if (settings.containsKey(AUTHORIZER)) {
             settings.merge("super.users", "User:" + ADAPTER_USER, (users, adapter) -> users + ";" + adapter);
         }

@@ -38,7 +38,8 @@ impl Ghost {
         for (topic, partition, state) in view.image.partitions() {
             let log = LogId { topic: topic.id, partition };
             let config = TopicConfig::resolve(view.config, &topic.configs);
-            let min_isr = (config.min_insync_replicas as usize).min(state.replicas.len());
+            let min_isr =
+                (config.min_insync_replicas.unwrap_or(1) as usize).min(state.replicas.len());
             let whole = match self.known.remove(&log) {
                 // The log is empty, so no replica lacks a record.
                 None => state.replicas.iter().copied().collect(),
