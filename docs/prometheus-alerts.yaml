@@ -482,6 +482,17 @@ groups:
             Restore what you need of them, and then run `quipu bucket give-up`. `quipu cluster health` has the
             details.
 
+      - alert: QuipuUndoIncomplete
+        expr: max by (job) (quipu_problems{job="quipu",code="undo_incomplete"}) > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          health: undo_incomplete
+          summary: "The bucket may lack records that were deleted."
+          action: >-
+            If the deletion was a mistake, check what `quipu undelete` or `quipu restore` brings back.
+            `quipu cluster health` has the details.
+
       - alert: QuipuCleanupPaused
         expr: max by (job) (quipu_problems{job="quipu",code="cleanup_paused"}) > 0
         for: 1h

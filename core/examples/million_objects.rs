@@ -17,7 +17,8 @@ const MS_BETWEEN_OBJECTS: i64 = 60_000;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let path = std::env::args().nth(1).ok_or("name a manifest file")?;
-    let Manifest { head, snapshot } = Manifest::decode(&path, &std::fs::read(&path)?.into())?;
+    let Manifest { head, snapshot, lifetime_ms } =
+        Manifest::decode(&path, &std::fs::read(&path)?.into())?;
     let mut image = MetadataImage::decode(&snapshot)?;
     let logs: Vec<LogId> = image.remote().logs().keys().copied().collect();
 
@@ -46,5 +47,5 @@ fn main() -> Result<(), Box<dyn Error>> {
         image.apply(&MetadataRecord::Remote(record));
     }
 
-    Ok(std::fs::write(path, head.seal(|start| image.encode_after(start)))?)
+    Ok(std::fs::write(path, head.seal(lifetime_ms, |start| image.encode_after(start)))?)
 }

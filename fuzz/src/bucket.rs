@@ -20,6 +20,7 @@ use quipu_sim::bucket::SimBucket;
 use quipu_sim::scenarios::sample_bucket;
 use quipu_storage::ops::StoreOp;
 use quipu_storage::remote::damaged::Remains;
+use quipu_storage::remote::ends::EndNote;
 use quipu_storage::remote::keys::{Named, Owner};
 use quipu_storage::remote::manifest::Manifest;
 use quipu_storage::remote::object::{RemoteObject, download};
@@ -168,7 +169,7 @@ fn decode(bucket: &SimBucket, owner: Owner, key: &str) {
         Some(Named::Manifest(_)) => {
             let _ = Manifest::decode(key, &bytes).map(|it| MetadataImage::decode(&it.snapshot));
         }
-        Some(Named::Segment(log, name)) => {
+        Some(Named::Segment(log, name) | Named::EndSegment(log, name)) => {
             let _ = RemoteObject::examine(bucket, owner, log, name, Timestamp(0));
         }
         Some(Named::Shared(id)) => {
@@ -182,6 +183,7 @@ fn decode(bucket: &SimBucket, owner: Owner, key: &str) {
                     bytes.map(|bytes| (object.check_whole(&bytes), Remains::of(object, &bytes)));
             }
         }
+        Some(Named::EndNote(..)) => drop(EndNote::get(bucket, key)),
         None => drop(owner::current(bucket)),
     }
 }

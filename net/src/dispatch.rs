@@ -70,6 +70,7 @@ impl Driver {
                 Effect::RemoteLook { lookup, search } => self.look_remote(lookup, *search),
                 Effect::Remote { job, order } => self.run_remote(job, *order),
                 Effect::Sweep(order) => self.sweep(*order),
+                Effect::SaveEnds(order) => self.save_ends(*order),
                 Effect::Clean(order) => self.clean(order),
                 Effect::Note(note) => self.note(note),
                 Effect::Stopped => self.phases.reach(Phase::Stopped),

@@ -6,8 +6,9 @@ use std::time::Duration;
 use quipu_base::config::remote::RemoteConfig;
 use quipu_core::broker::Broker;
 use quipu_protocol::ids::{LoadId, LogRange, LookupId};
-use quipu_remote::sweep;
+use quipu_remote::{ends, sweep};
 use quipu_replicas::Location;
+use quipu_step::ends_order::EndsOrder;
 use quipu_step::interface::Input;
 use quipu_step::sweep_order::SweepOrder;
 use quipu_storage::error::ReadError;
@@ -44,6 +45,18 @@ impl Driver {
         let store = Arc::clone(storage);
         storage.spawn(Box::new(move || {
             driver.report(vec![Input::Swept(sweep::run(&*store, &order).into())]);
+        }));
+    }
+
+    /// Uploads the ends of deleted logs, in the same way.
+    pub(crate) fn save_ends(self: &Arc<Driver>, order: EndsOrder) {
+        let Some(storage) = &self.shell.downloads.storage else { return };
+
+        let driver = Arc::clone(self);
+        let store = Arc::clone(storage);
+        storage.spawn(Box::new(move || {
+            let saved = ends::save(&*store, &*driver.shell.reader, &order);
+            driver.report(vec![Input::EndsSaved(saved.into())]);
         }));
     }
 

@@ -19,6 +19,7 @@ use crate::generate::Generate;
 use crate::kept_logs::LogCommand;
 use crate::logs::LogFormat;
 use crate::restore::RestoreArgs;
+use crate::restore::undelete::UndeleteArgs;
 
 /// A replicated commit log that speaks Kafka's protocol.
 #[derive(Debug, Parser)]
@@ -39,6 +40,8 @@ pub(crate) enum Command {
     Local(LocalCommand),
     /// Prepare a new cluster from the remote storage of an old one.
     Restore(RestoreArgs),
+    /// Bring a deleted topic back from the remote storage into a running cluster.
+    Undelete(UndeleteArgs),
     /// List, print or remove the records that a broker has set aside.
     #[command(subcommand)]
     Log(LogCommand),
@@ -172,7 +175,7 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     pub(crate) replaced_log_dir: Vec<String>,
 
-    /// Form a new cluster even if other brokers already belong to one; only for one start, with an
+    /// Form a new cluster even if other brokers or the bucket belong to one; only for one start, with an
     /// empty data directory
     #[arg(long)]
     pub(crate) new_cluster: bool,

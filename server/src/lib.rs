@@ -61,6 +61,7 @@ pub fn run(linking: Linking) -> ExitCode {
         Command::Serve(_) if is_image_of_registry() => exit_code(cli::registry::run_as_image()),
         Command::Serve(args) => serve::run(&args),
         Command::Restore(args) => args.run(),
+        Command::Undelete(args) => args.run(),
         Command::Log(command) => command.run(),
         Command::Generate(what) => what.run(Cli::command()),
         Command::Local(LocalCommand::Dev(args)) => exit_code(dev::run(&args)),

@@ -116,8 +116,11 @@ impl Draft {
             return Err(vec![PlanError::RecoverQuorumAlone]);
         }
 
-        let start =
-            StartOptions { new_cluster: args.new_cluster, recover_quorum: args.recover_quorum };
+        let start = StartOptions {
+            new_cluster: args.new_cluster,
+            recover_quorum: args.recover_quorum,
+            ..StartOptions::default()
+        };
         let java = JavaOptions::read(|name| variables.get(name).cloned());
         let http = http_address(&settings, in_container);
         let mut protection = protect(&settings, &layers, &kafkas, java, http, is_alone)?;

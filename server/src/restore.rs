@@ -3,36 +3,40 @@
 mod directory;
 mod next_steps;
 mod output;
+mod source;
+pub(crate) mod undelete;
 
 use std::io;
 use std::num::ParseIntError;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Args;
 use quipu_admin::moment::{self, TimeError};
-use quipu_base::config::remote::REMOTE_URL;
-use quipu_base::config::{ConfigError, Settings};
+use quipu_base::text::duration;
 use quipu_cli::entropy::{EntropyError, entropy};
 use quipu_cli::signals;
 use quipu_cli::table::printable;
-use quipu_protocol::ids::{BrokerId, Offset};
-use quipu_protocol::time::Timestamp;
+use quipu_protocol::ids::{BrokerId, Offset, TopicId};
+use quipu_protocol::time::{Instant, Timestamp};
 use quipu_remote::restore::error::RestoreError;
 use quipu_remote::restore::report::RestoreReport;
+use quipu_remote::restore::take_over::PendingTakeOver;
 use quipu_remote::restore::target::{Discard, Target};
 use quipu_remote::restore::{Restore, RestoreOptions};
 use quipu_storage::StorageError;
-use quipu_storage::remote::owner;
 
 use self::directory::HeldDirectory;
 use self::output::Progress;
+use self::source::{SourceError, SourceFlags, topic_id};
 use crate::data_dir::error::DataDirError;
-use crate::remote_storage::error::StoreError;
-use crate::remote_storage::{Bucket, Use};
+use crate::remote_storage::Bucket;
 
 /// The exit code of a restore that lacks anything.
 const INCOMPLETE: u8 = 3;
+/// The time between two looks at a store that is about to change.
+const PAUSE: Duration = Duration::from_millis(500);
 
 /// Flags of `quipu restore`.
 #[derive(Args, Debug)]
@@ -43,9 +47,8 @@ const INCOMPLETE: u8 = 3;
                         run again."
 )]
 pub(crate) struct RestoreArgs {
-    /// The old cluster's quipu.remote.storage.url
-    #[arg(long, value_name = "URL")]
-    from: String,
+    #[command(flatten)]
+    source: SourceFlags,
 
     /// The data directory of the new broker, which must be empty
     #[arg(long, value_name = "DIR", required_unless_present = "dry_run")]
@@ -55,7 +58,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "TIME", value_parser = time, allow_hyphen_values = true)]
     until: Option<Timestamp>,
 
-    /// Restore the cluster as it was before this topic was last deleted
+    /// Restore the cluster as it was before this topic was deleted
     #[arg(long, value_name = "TOPIC", conflicts_with = "manifest")]
     before_deleting: Option<String>,
 
@@ -63,11 +66,16 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "TOPIC", conflicts_with = "take_over")]
     topic: Vec<String>,
 
+    /// The topic that is meant, if several have had its name
+    #[arg(long, value_name = "ID", value_parser = topic_id, allow_hyphen_values = true)]
+    topic_id: Option<TopicId>,
+
     /// Restore the manifest whose key has these numbers, instead of the newest one
     #[arg(long, value_name = "[GENERATION-]NUMBER", value_parser = manifest)]
     manifest: Option<ManifestName>,
 
-    /// Fence the old cluster and go on in its prefix; old records of tiered topics stay there
+    /// Go on in the old cluster's prefix, once that shows no sign of life, and fence it; old records
+    /// of tiered topics stay there
     #[arg(long, conflicts_with = "dry_run")]
     take_over: bool,
 
@@ -82,10 +90,6 @@ pub(crate) struct RestoreArgs {
     /// The id of the new cluster [default: a random one]
     #[arg(long, value_name = "ID")]
     cluster_id: Option<String>,
-
-    /// A setting of the store, such as quipu.remote.s3.endpoint=http://minio:9000
-    #[arg(long, value_name = "NAME=VALUE")]
-    set: Vec<String>,
 }
 
 /// A manifest as an operator names it.
@@ -98,12 +102,8 @@ struct ManifestName {
 /// The reason why the command fails.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    #[error("--set takes NAME=VALUE, with a name that begins with quipu.remote.")]
-    NotOfStore,
     #[error(transparent)]
-    Setting(#[from] ConfigError),
-    #[error(transparent)]
-    Store(#[from] StoreError),
+    Source(#[from] SourceError),
     #[error(
         "{} is not empty; a restore needs a new directory. If an earlier restore has finished \
          there, keep it and start the broker",
@@ -153,13 +153,7 @@ impl RestoreArgs {
     }
 
     fn restore(&self) -> Result<RestoreReport, Failure> {
-        let settings = self.settings()?;
-        let open = |usage| Bucket::open(&settings, usage).map(|it| it.expect("it has a URL"));
-
-        // A wrong endpoint is reported at once. Later failures are tried again.
-        owner::current(&open(Use::Probe)?).map_err(|why| Failure::Plan(why.into()))?;
-
-        let bucket = open(Use::Restore)?;
+        let bucket = self.source.open()?;
         let options = self.options()?;
         let write = |restore: Restore<'_>, target: &mut dyn Target| {
             let mut progress = Progress::new(restore.bytes());
@@ -183,7 +177,12 @@ impl RestoreArgs {
                 let (target, logs) = open(journal.intact_bytes)?;
                 (Restore::resume(&bucket, journal, logs).map_err(Failure::Write)?, target)
             }
-            None => (Restore::plan(&bucket, options).map_err(Failure::Plan)?, open(0)?.0),
+            None => {
+                if options.takes_over {
+                    take_over(&bucket, &options).map_err(Failure::Plan)?;
+                }
+                (Restore::plan(&bucket, options).map_err(Failure::Plan)?, open(0)?.0)
+            }
         };
 
         let report = write(restore, &mut target).map_err(Failure::Write)?;
@@ -200,23 +199,28 @@ impl RestoreArgs {
             generation: self.manifest.and_then(|name| name.generation),
             before_deleting: self.before_deleting.clone(),
             topics: self.topic.iter().cloned().collect(),
+            topic_id: self.topic_id,
             takes_over: self.take_over,
             token: u128::from_le_bytes(entropy()?) as u64,
             now: moment::now(),
         })
     }
+}
 
-    fn settings(&self) -> Result<Settings, Failure> {
-        let mut settings = Settings::new();
-        for pair in &self.set {
-            let pair = pair.split_once('=').filter(|(name, _)| name.starts_with("quipu.remote."));
-            let (name, value) = pair.ok_or(Failure::NotOfStore)?;
-            settings.set(name, value)?;
+/// Waits until the owner of the prefix shows no life, and fences it.
+fn take_over(bucket: &Bucket, options: &RestoreOptions) -> Result<(), RestoreError> {
+    let begun = std::time::Instant::now();
+    let clock = || Instant(begun.elapsed().as_micros() as u64);
+    let mut pending = PendingTakeOver::begin(bucket, options)?;
+    let mut has_told = false;
+
+    while let Some(lifetime_ms) = pending.advance(bucket, clock)? {
+        if !std::mem::replace(&mut has_told, true) {
+            eprintln!("waiting {} for a sign of life of the old cluster", duration(lifetime_ms));
         }
-
-        settings.set(REMOTE_URL, &self.from)?;
-        Ok(settings)
+        std::thread::sleep(PAUSE);
     }
+    Ok(())
 }
 
 fn manifest(text: &str) -> Result<ManifestName, ParseIntError> {

@@ -1,5 +1,6 @@
 //! `quipu serve`: starts a broker with the given flags, and stops it cleanly.
 
+mod bucket_owner;
 mod error;
 mod log_dirs;
 mod starting;
@@ -172,7 +173,7 @@ fn start(
     starting: Starting,
 ) -> Result<(), ServeError> {
     let descriptors = descriptors::claim();
-    let options = node_options(plan, descriptors, log_filter)?;
+    let mut options = node_options(plan, descriptors, log_filter)?;
 
     // Ports are bound before the data directory is opened: the same command run twice must not
     // recover the logs of a running broker.
@@ -194,6 +195,7 @@ fn start(
         voter_search::store(data_dir.path(), &voters);
     }
     let (dirs, found) = held.open(plan, args, descriptors)?;
+    options.start.bucket = bucket_owner::find(&options, &found);
     let storage = node_storage(dirs, &options.config);
     TcpAcks::send_with(platform::send_tcp_ack);
 

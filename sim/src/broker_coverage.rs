@@ -136,6 +136,7 @@ impl BrokerCoverage {
             Input::Cleaned { .. }
             | Input::RemoteDone { .. }
             | Input::Swept(_)
+            | Input::EndsSaved(_)
             | Input::Downloaded { .. }
             | Input::Unreadable { .. }
             | Input::Wake
@@ -248,6 +249,7 @@ impl UnderWay {
             Effect::Clean(CleanerOrder::Continue)
             | Effect::Remote { .. }
             | Effect::Sweep(_)
+            | Effect::SaveEnds(_)
             | Effect::Note(_)
             | Effect::Placed { .. }
             | Effect::Close { .. }

@@ -242,7 +242,7 @@ fn segments_in(key: &str, object: &Bytes) -> Option<Vec<(LogId, SegmentName)>> {
         Named::Shared(id) => {
             Some(table_of(id, object)?.iter().map(|it| (it.log, it.segment.name())).collect())
         }
-        Named::Manifest(_) => None,
+        Named::Manifest(_) | Named::EndSegment(..) | Named::EndNote(..) => None,
     }
 }
 

@@ -309,6 +309,7 @@ impl Watch {
             self.told_among(scene, effect, verdicts);
         }
         self.last_copies.told(scene, &self.models[scene.server], effect);
+        self.check_removal(scene, effect);
 
         let flushed = |log| scene.broker.log(log).filter(|_| several).map(|log| log.flushed().0);
         self.models[scene.server].effect(effect, &written, flushed);

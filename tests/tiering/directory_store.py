@@ -30,7 +30,7 @@ class DirectoryStore:
         while True:
             # A sweep may move records from an object that is listed to one that is not.
             with contextlib.suppress(FileNotFoundError):
-                contents = [path.read_bytes() for path in self.segments()]
+                contents = [path.read_bytes() for path in self.segments() + self.objects("*/ends/*/*/*")]
                 return {int(number) for it in contents for number in re.findall(rb"(\d{9}) (?:\1 )+", it)}
 
     def wait_for_manifests(self, count):

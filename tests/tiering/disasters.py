@@ -8,7 +8,7 @@ import pytest
 from cluster import is_end, until
 from confluent_kafka import OFFSET_BEGINNING, TopicPartition
 from launcher import PATIENCE_S
-from restores import copied, copy_topic_as_printed, restore, restore_directory, wait_for_copy, wait_for_restore_point
+from restores import copied, restore, undelete, wait_for_copy, wait_for_restore_point
 from s3_server import S3Server
 from seaweedfs import SeaweedFs
 
@@ -46,11 +46,8 @@ def test_a_deleted_topic_is_brought_back(store, clusters):
     wait_for_restore_point(cluster)
     assert copied(cluster).keys() & {"orders", "other"} == {"other"}
 
-    helper = clusters(1, URL)
-    report = restore_directory(cluster, helper.home / "1", "--topic=orders")
-    cluster.create("orders", ["remote.storage.enable=true"], PARTITIONS)
-    copy_topic_as_printed(report, helper, cluster)
-
+    undone = undelete(cluster, "orders", "orders", f"--timeout={PATIENCE_S}")
+    assert undone.returncode == 0, undone.stdout + undone.stderr
     assert len(before) == RECORDS and read_all(cluster, "orders", PARTITIONS) == before
     wait_for_copy(cluster, orders=RECORDS)
     until(cluster.is_healthy, LIMIT_S)

@@ -56,6 +56,10 @@ def restore(old, new, *more, code=0):
     return report
 
 
+def undelete(cluster, topic, name, *more):
+    return cluster.attempt("undelete", topic, f"--as={name}", *source(cluster), *more)
+
+
 def restore_directory(old, directory, *more, code=0):
     done = attempt("restore", *source(old), "--data-dir", directory, *more)
     assert done.returncode == code, done.stdout + done.stderr

@@ -21,6 +21,17 @@ def test_tiered_records_can_be_restored_without_an_interval(bucket, clusters):
     assert numbers == list(range(len(numbers))) and len(numbers) >= uploaded
 
 
+def test_manifests_have_no_secrets(bucket, clusters):
+    cluster = clusters(1, bucket.url, COPIES).start()
+    secret = "--add-config=plugin.password=open-sesame"
+    cluster.quipu("kafka", "kafka-configs", "--alter", "--entity-type=brokers", "--entity-name=1", secret)
+    cluster.create("t", [])
+    wait_for_copy(cluster, t=0)
+    cluster.stop()
+
+    assert not any(b"open-sesame" in path.read_bytes() for path in bucket.manifests())
+
+
 def test_a_take_over_inherits_the_retention_of_the_old_brokers(bucket, clusters):
     old = clusters(1, bucket.url, COPIES, "log.retention.ms=-1").start()
     old.create("t", TIERED)

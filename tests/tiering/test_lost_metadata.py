@@ -37,6 +37,10 @@ def test_a_recovered_quorum_finds_the_objects_that_it_has_forgotten(bucket, clus
     cluster.start(3, more=RECOVER)
     cluster.start(1, 2)
 
+    until(lambda: "has recovered its quorum" in cluster.health())
+    assert [path.name for path in bucket.objects("owners/0*")] == ["0000000000"]
+    cluster.quipu("bucket", "take-over")
+
     assert cluster.numbers("t") == list(range(900))
     until(lambda: "They stay until `quipu bucket give-up`" in cluster.health())
 
@@ -61,7 +65,7 @@ def test_objects_of_lost_records_stay_until_they_are_given_up(bucket, clusters):
     cluster.lose_disk(2)
     cluster.start(3, more=RECOVER)
     cluster.attempt("cluster", "elect", "--unclean", "--all")
-    cluster.start(1, 2)
+    cluster.start(1, 2).quipu("bucket", "take-over")
 
     cluster.fill("t", range(1000, 2000))
     until(lambda: cluster.local_start("t", node=3) > 1000)

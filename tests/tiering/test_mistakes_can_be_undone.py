@@ -1,12 +1,14 @@
 """Deleted records can be restored within the delete delay, and are gone after it."""
 
+import json
 import re
 
 import pytest
 from cluster import COMPACTED, COPIES, TIERED, now_ms, until, value
 from confluent_kafka import TopicPartition
 from launcher import PATIENCE_S
-from restores import copied, copy_topic_as_printed, dry_run, moment, restore, restore_directory, wait_for_copy
+from mock_s3 import error, no_fault
+from restores import LACKING, copied, copy_topic_as_printed, dry_run, moment, restore, restore_directory, undelete, wait_for_copy
 
 DELAY = "quipu.remote.delete.delay.ms"
 
@@ -27,34 +29,132 @@ def delete_topic(cluster, bucket, topic):
 
 def contents(cluster, topic, partitions):
     records = (record for partition in range(partitions) for record in cluster.read(topic, partition))
-    return [(it.partition(), it.key(), it.value(), it.headers(), it.timestamp()) for it in records]
+    return [(it.partition(), it.key(), it.value(), it.headers(), it.timestamp()[1]) for it in records]
 
 
-def test_the_printed_commands_bring_a_deleted_topic_back(bucket, clusters, cluster):
-    cluster.create("orders", TIERED, partitions=3)
-    cluster.create("other", [])
+def configs_of(cluster, topic):
+    return json.loads(cluster.quipu("topic", "describe", topic, "--format=json"))[0]["configs"]
+
+
+def refuse_records(request):
+    return error(403, "AccessDenied") if request.kind == "PUT" and "/manifests/" not in request.key else None
+
+
+def rarely_copied(url, clusters, *settings, count=1):
+    """Returns a cluster with a topic of which only the name is in the store, for the next ten minutes."""
+    cluster = clusters(count, url, "quipu.remote.upload.interval.ms=1800000", *settings)
+    cluster.configure(DELAY, None)
+    cluster.start().create("orders", [])
+    wait_for_copy(cluster, orders=0)
+    return cluster
+
+
+def test_one_command_brings_a_deleted_topic_back(cluster):
+    cluster.create("orders", [*TIERED, "retention.ms=-1", "message.timestamp.type=LogAppendTime"], partitions=3)
     cluster.fill("orders", range(300), key=str)
+    wait_for_copy(cluster, orders=300)
     producer = cluster.transactional_producer()
 
-    for end in (producer.abort_transaction, producer.commit_transaction):
+    for end in (producer.abort_transaction, producer.commit_transaction, producer.flush):
         producer.begin_transaction()
         for partition, (key, text) in enumerate([(None, b""), (b"\xff\x00", b"\xfe\n"), (b"tombstone", None)]):
             producer.produce("orders", text, key, partition, headers=[("end", end.__name__), ("binary", b"\x80")])
         producer.flush(PATIENCE_S)
         end()
 
-    wait_for_copy(cluster, orders=312)
-    before = contents(cluster, "orders", 3)
+    before, configs = contents(cluster, "orders", 3), configs_of(cluster, "orders")
+    cluster.quipu("topic", "delete", "orders")
+    cluster.create("orders", [])
+    cluster.fill("orders", [9000])
+
+    assert "exists; choose another name" in undelete(cluster, "orders", "orders").stderr
+    assert undelete(cluster, "orders", "again").returncode == 0
+    assert len(before) == 303 and contents(cluster, "again", 3) == before
+    assert configs_of(cluster, "again") == configs and cluster.numbers("orders") == [9000]
+
+
+def test_a_name_that_several_topics_have_had_needs_an_id(bucket, clusters, cluster):
+    cluster.create("orders", [])
+    cluster.create("other", [])
+    cluster.fill("orders", range(50))
+    wait_for_copy(cluster, orders=50)
     delete_topic(cluster, bucket, "orders")
+    cluster.create("orders", [])
+    cluster.fill("orders", [9000])
+    wait_for_copy(cluster, orders=1)
+
+    refused = dry_run(cluster, "--topic=orders")
+    (first,) = re.findall(r"(\S+) was deleted about [^;]*, with at least 50 offsets", refused.stderr)
+    assert refused.returncode == 1
+
+    delete_topic(cluster, bucket, "orders")
+    assert "Choose one with --topic-id" in undelete(cluster, "orders", "orders").stderr
 
     helper = clusters(1, bucket.url)
-    report = restore_directory(cluster, helper.home / "1", "--topic=orders")
-    cluster.create("orders", [], partitions=3)
+    report = restore_directory(cluster, helper.home / "1", "--topic=orders", f"--topic-id={first}")
+    cluster.create("orders", [])
     copy_topic_as_printed(report, helper, cluster)
+    assert cluster.numbers("orders") == list(range(50))
 
-    assert len(before) == 303 and contents(cluster, "orders", 3) == before
-    assert "other" not in helper.quipu("topic", "list")
-    until(cluster.is_healthy)
+
+def test_the_end_of_a_deleted_log_outlasts_an_outage_and_a_crash(mock, clusters):
+    cluster = rarely_copied("s3://quipu/p", clusters, *mock.settings())
+    cluster.fill("orders", range(40))
+
+    mock.before = refuse_records
+    cluster.quipu("topic", "delete", "orders")
+    until(lambda: "the ends of deleted logs cannot be uploaded" in cluster.health())
+
+    early = undelete(cluster, "orders", "early", "--timeout=2")
+    assert early.returncode == LACKING and "orders-0 had from offset 0 on" in early.stdout
+
+    cluster.kill()
+    mock.before = no_fault
+    assert undelete(cluster.start(), "orders", "orders", f"--timeout={PATIENCE_S}").returncode == 0
+    assert cluster.numbers("orders") == list(range(40))
+
+
+def test_a_follower_uploads_the_end_if_the_leader_is_lost(mock, clusters):
+    cluster = rarely_copied("s3://quipu/p", clusters, *mock.settings(), count=3)
+    leader = cluster.leader("orders")
+    mock.before = refuse_records
+    cluster.fill("orders", range(40))
+
+    cluster.quipu("topic", "delete", "orders")
+    cluster.lose_disk(leader)
+    mock.before = no_fault
+
+    assert undelete(cluster.start(leader), "orders", "orders", f"--timeout={PATIENCE_S // 2}").returncode == 0
+    assert cluster.numbers("orders") == list(range(40))
+
+    # Each broker is left with only the new topic.
+    until(lambda: sum(path.suffix != ".deleted" for path in cluster.home.glob("*/orders-0*")) == 3)
+
+
+def test_deleted_records_are_copied_first(bucket, clusters):
+    cluster = rarely_copied(bucket.url, clusters)
+    cluster.fill("orders", range(40))
+    before = moment()
+
+    cluster.quipu("topic", "delete-records", "orders", "--partition=0", "--before=30")
+    assert cluster.numbers("orders") == list(range(30, 40)) and bucket.numbers() >= set(range(30))
+    assert "orders: 1 partition, 40 offsets" in dry_run(cluster, f"--until={before}").stdout
+
+
+def test_health_names_the_records_that_a_full_disk_has_given_up(mock, clusters):
+    cluster = rarely_copied("s3://quipu/p", clusters, *mock.settings())
+    cluster.create("other", [])
+    wait_for_copy(cluster, other=0)
+    mock.before = refuse_records
+    for topic in ("orders", "other"):
+        cluster.fill(topic, range(40))
+
+    cluster.configure("quipu.disk.reserve.bytes", 1 << 60)
+    cluster.restart().quipu("topic", "delete-records", "other", "--partition=0", "--before=5")
+    until(lambda: "records of other-0 below offset 5 were deleted before they were uploaded" in cluster.health())
+
+    cluster.quipu("topic", "delete", "orders")
+    until(lambda: "logs of the deleted topic orders were removed" in cluster.health() and cluster.local_bytes("orders") == 0)
 
 
 def test_a_cluster_comes_back_as_it_was_before_a_deletion(bucket, clusters, cluster):

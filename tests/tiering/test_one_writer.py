@@ -3,8 +3,15 @@
 import shutil
 
 import pytest
-from cluster import BINARY, COPIES, TIERED, until
-from restores import restore, restore_directory, wait_for_copy
+from cluster import BINARY, COPIES, TIERED, URL, attempt, until
+from mock_s3 import error
+from restores import restore, restore_directory, source, wait_for_copy
+
+
+def refusal_of(cluster, node=1, more=()):
+    done = attempt(*cluster.serve(BINARY, node, cluster.settings)[1:], *more)
+    assert done.returncode == 1, done.stderr
+    return done.stderr
 
 
 def test_a_second_cluster_on_a_prefix_is_refused(bucket, clusters):
@@ -13,7 +20,10 @@ def test_a_second_cluster_on_a_prefix_is_refused(bucket, clusters):
     owner.fill("t", range(300))
     until(lambda: owner.local_start("t") > 190)
 
-    other.start().create("t", TIERED)
+    # The first refusal must leave the directory as empty as it was.
+    assert all("belongs to another cluster" in refusal_of(other) for _ in range(2))
+
+    other.start(more=["--new-cluster"]).create("t", TIERED)
     other.fill("t", range(300))
     until(lambda: "the prefix belongs to another cluster" in other.health())
 
@@ -21,17 +31,44 @@ def test_a_second_cluster_on_a_prefix_is_refused(bucket, clusters):
     assert owner.numbers("t") == other.numbers("t") == list(range(300))
 
 
-def test_a_restore_that_takes_over_fences_the_old_cluster(bucket, clusters):
+def test_empty_brokers_join_only_the_cluster_of_their_bucket(bucket, clusters):
+    owner, other = clusters(3, bucket.url).start(), clusters(3, f"{bucket.url}-other").start()
+    until(bucket.manifests)
+
+    for cluster in (owner, other):
+        cluster.lose_disk(3)
+        cluster.configure(URL, bucket.url)
+    assert "belongs to another cluster" in refusal_of(other, 3)
+    owner.start(3).kill()
+
+    other.kill()
+    for node in (1, 2, 3):
+        shutil.rmtree(other.home / str(node))
+        other.launch(node, other.serve(BINARY, node, other.settings))
+    until(lambda: any("belongs to another cluster" in it.log() and not it.is_running() for it in other.processes.values()))
+
+
+def test_no_cluster_is_formed_beside_a_bucket_that_cannot_be_read(mock, clusters):
+    mock.before = lambda _: error(403, "AccessDenied")
+
+    assert "AccessDenied" in (text := refusal_of(clusters(1, "s3://quipu/p", *mock.settings()))) and "--new-cluster" in text
+
+
+def test_a_restore_takes_over_only_from_a_silent_cluster_and_fences_it(bucket, clusters):
     old = clusters(1, bucket.url, COPIES).start()
     old.create("t", TIERED)
     old.fill("t", range(500))
     wait_for_copy(old, t=500)
 
     new = clusters(1, bucket.url)
+    rehearsal = attempt("restore", *source(old), "--data-dir", new.home / "1", "--take-over")
+    assert rehearsal.returncode == 1 and "is running" in rehearsal.stderr and old.is_healthy()
+
+    old.stop()
     restore(old, new, "--take-over")
     assert new.local_start("t") == 500
 
-    old.fill("t", range(9000, 9300))
+    old.start().fill("t", range(9000, 9300))
     until(lambda: "has taken the prefix over" in old.health())
 
     new.fill("t", range(500, 800))
@@ -60,7 +97,7 @@ def test_a_drill_with_a_backup_only_reads(bucket, clusters, settings):
     until(production.is_healthy)
 
 
-def test_a_copy_that_takes_over_fences_its_original(bucket, clusters):
+def test_a_copy_takes_over_only_from_a_silent_original_and_fences_it(bucket, clusters):
     original, copy = (clusters(1, bucket.url, COPIES) for _ in range(2))
     original.start().create("t", TIERED)
     original.fill("t", range(300))
@@ -70,7 +107,11 @@ def test_a_copy_that_takes_over_fences_its_original(bucket, clusters):
     copy.start().fill("t", range(300, 600))
     until(lambda: "only reads the store" in copy.health())
 
+    assert "its owner is running" in copy.attempt("bucket", "take-over").stderr
+
+    original.stop()
     assert "owns its remote storage now" in copy.quipu("bucket", "take-over")
+    original.start()
     until(lambda: "has taken the prefix over" in original.health())
     original.fill("t", range(9000, 9300))
 

@@ -13,7 +13,6 @@ use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
 use quipu_protocol::ids::LeaderEpoch;
 use quipu_step::step_context::StepContext;
-use quipu_storage::remote::owner::TakeOver;
 
 use crate::balancer::state::Balancer;
 use crate::decide::decide;
@@ -57,10 +56,10 @@ impl ActiveController {
         }
         decide(metadata, self, step, records);
 
-        // Lost metadata may name objects, and absent nodes may go on writing with it.
-        if is_recovery && !node.is_copy && metadata.draft().remote().store.read_only.is_none() {
-            let request = TakeOver { token: step.draw(), is_forced: false };
-            remote_logs::decide_for_store(metadata, self, step, StoreChange::TakeOver(request));
+        // Lost metadata may name objects, and absent nodes may go on writing with it. They may
+        // also be the real cluster, so only an operator orders the take-over.
+        if is_recovery && !node.is_copy {
+            remote_logs::await_take_over(metadata, self, step);
         }
 
         become_active(metadata, self, node, step);

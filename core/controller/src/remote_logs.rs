@@ -10,6 +10,7 @@ use quipu_metadata::cluster::remote::store_state::StoreChange;
 use quipu_protocol::ids::TopicId;
 use quipu_step::step_context::StepContext;
 use quipu_storage::remote::keys::Owner;
+use quipu_storage::remote::owner::TakeOver;
 
 use crate::ActiveController;
 use crate::decide::decide;
@@ -57,6 +58,22 @@ pub(crate) fn decide_for_store(
 ) {
     let records = Vec::from_iter(record_for_store(metadata, change));
     decide(metadata, controller, step, records);
+}
+
+/// Lets the cluster only read its store until an operator orders a take-over.
+pub(crate) fn await_take_over(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    step: &mut StepContext,
+) {
+    let catalog = metadata.draft().remote();
+    if catalog.owner.is_none() || catalog.store.read_only.is_some() {
+        return;
+    }
+
+    let change = StoreChange::TakeOver(TakeOver { token: step.draw(), is_ordered: false });
+    let record = MetadataRecord::RemoteStore { at: metadata.log_end(), change: change.into() };
+    decide(metadata, controller, step, vec![record]);
 }
 
 /// Returns the record for such a change, which must be decided next.

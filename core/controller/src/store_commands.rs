@@ -31,7 +31,7 @@ pub(crate) fn decide(
     }
 
     let change = match command {
-        TAKE_OVER => StoreChange::TakeOver(TakeOver { token, is_forced: true }),
+        TAKE_OVER => StoreChange::TakeOver(TakeOver { token, is_ordered: true }),
         GIVE_UP => StoreChange::GiveUp,
         _ => {
             return Err(invalid(&format!(

@@ -19,7 +19,7 @@ mod silent_peers;
 
 pub use forwarding::asks_for_balancer;
 pub use lifecycle::{Lifecycle, first_run};
-pub use metadata_log::start_options::StartOptions;
+pub use metadata_log::start_options::{FoundBucket, StartOptions};
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,12 +1,13 @@
 //! Tiered storage, and the copies for a restore (Kafka: `RemoteLogManager`).
 //!
 //! In `copying`, the leader of a partition uploads its records and proposes each change of its
-//! remote log. One broker, the keeper, stores the manifests and orders a [`sweep`]. Sweeps and a
-//! [`restore`] run beside the machine.
+//! remote log. One broker, the keeper, stores the manifests and orders a [`sweep`]. Sweeps, the
+//! uploads of the [`ends`] of deleted logs, and a [`restore`] run beside the machine.
 
 #![forbid(unsafe_code)]
 
 mod copying;
+pub mod ends;
 mod inventory;
 pub mod restore;
 pub mod sweep;
@@ -20,17 +21,21 @@ use quipu_metadata::cluster::remote::lacks::Lack;
 use quipu_metadata::cluster::remote::store_state::{StoreChange, Stored};
 use quipu_protocol::ids::{LeaderEpoch, LoadId, LogId, Offset};
 use quipu_protocol::time::Instant;
+use quipu_replicas::FoundAtStart;
 use quipu_step::interface::Effect;
 use quipu_step::peer::message::ToController;
 use quipu_step::step_context::StepContext;
+use quipu_step::sweep_order::Cleared;
 use quipu_storage::remote::check::Check;
 use quipu_storage::remote::keys::ManifestId;
 use quipu_storage::remote::orders::{RemoteOrder, RemoteWork};
 use quipu_storage::remote::owner::Claim;
 use quipu_storage::remote::segment::SharedId;
+use quipu_storage::remote::sign_of_life::OwnerWatch;
 use quipu_storage::remote::upload::Upload;
 
 use crate::copying::copy_progress::CopyProgress;
+use crate::copying::deleted_logs::DeletedLogs;
 use crate::copying::problems::Problems;
 
 /// The state of a broker's work in the remote storage. None of it outlasts the process.
@@ -55,7 +60,8 @@ pub struct Remote {
     progress: CopyProgress,
     manifests: Manifests,
     sweeps: Sweeps,
-    /// When the next manifest or sweep is due.
+    deleted: DeletedLogs,
+    /// When the next manifest, sweep or look at the deleted logs is due.
     upkeep_at: Option<Instant>,
     /// The orders under way.
     jobs: BTreeMap<LoadId, Job>,
@@ -164,6 +170,11 @@ struct Manifests {
     urgent_to: Offset,
     /// Since when a manifest has been due, and none was stored.
     due_since: Option<Instant>,
+    /// Whether this run has begun after a crash, and its cluster has stored no manifest since. It may
+    /// then run on a snapshot, beside its original.
+    may_be_clone: bool,
+    /// The token of the take-over under way, and the signs of life that it has seen.
+    watch: (u64, OwnerWatch),
 }
 
 /// How far a manifest or a take-over has come.
@@ -195,6 +206,9 @@ struct Sweeps {
     erase_at: Instant,
     /// [`quipu_step::sweep_order::Findings::examined`] of the last one.
     examined: BTreeMap<SharedId, bool>,
+    /// The manifest by which the last one went.
+    manifest: Option<ManifestId>,
+    cleared: Cleared,
 }
 
 /// An order under way.
@@ -251,8 +265,9 @@ pub struct RemoteCounts {
 impl Remote {
     /// Notes the directory on which this run begins. `registered_until` is the end of its metadata log,
     /// if the broker was registered with it.
-    pub fn note_directory(&mut self, is_copy: bool, registered_until: Option<Offset>) {
-        self.original_until = registered_until.filter(|_| !is_copy);
+    pub fn note_directory(&mut self, found: &FoundAtStart, registered_until: Option<Offset>) {
+        self.original_until = registered_until.filter(|_| !found.is_copy());
+        self.manifests.may_be_clone = found.has_crashed();
     }
 
     /// Looks at a partition before the step ends.
@@ -261,7 +276,7 @@ impl Remote {
         self.has_work = true;
     }
 
-    /// Notes that DeleteRecords has asked for a start offset of a tiered partition.
+    /// Notes that DeleteRecords has asked for a start offset of a tiered or copied partition.
     pub fn delete_below(&mut self, log: LogId, offset: Offset) {
         let led = self.led.entry(log).or_default();
         led.delete_to = led.delete_to.max(offset);

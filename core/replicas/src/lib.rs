@@ -43,6 +43,7 @@ pub use produce::produce_appends::Refusals;
 pub use read_completions::{Loaded, Looked};
 pub use replica::Replica;
 pub use startup::FoundAtStart;
+pub use tiered::deleted_logs::DeletedLog;
 pub use tiered::purpose;
 pub use tiered::reads::Location;
 pub use tiered::time_search::Wanted;
@@ -120,6 +121,8 @@ pub struct Replicas {
     next_hand_over: Instant,
     /// The records that are set aside, in each directory.
     set_aside: BTreeMap<LogDirId, Vec<KeptRecords>>,
+    /// The logs of deleted topics that stay until the bucket has their ends.
+    deleted: BTreeMap<LogId, DeletedLog>,
 
     // Work in the background.
     tasks: PeriodicTasks,
@@ -154,8 +157,8 @@ pub enum Event {
     },
     /// The log of a coordinator that is led here is on disk up to this offset.
     ShardFlushed(LogId, Offset),
-    /// DeleteRecords wants a tiered partition to start at this offset.
-    TierTrimmed(LogId, Offset),
+    /// DeleteRecords wants a partition to start at this offset, which the bucket must learn or reach first.
+    DeletionAsked(LogId, Offset),
     /// A log has lost appends that the disk has refused.
     AppendsUndone(LogId),
     /// Followers may have records that their leader has undone, so the broker must register anew.
@@ -209,6 +212,7 @@ impl Replicas {
             failing: FailingLogs::default(),
             next_hand_over: Instant::default(),
             set_aside: std::mem::take(&mut found.set_aside),
+            deleted: BTreeMap::new(),
             tasks: PeriodicTasks::default(),
             clock_steps: ClockSteps::new(found),
             scrubber: Scrubber::new(found.state_files.get(&StateFile::ScrubPosition)),

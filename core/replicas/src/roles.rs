@@ -49,7 +49,15 @@ impl Replicas {
         for (topic, name) in &delta.deleted_topics {
             let proof = log_removal::prove_deleted(metadata.image(), *topic);
             for log in self.logs_of(*topic) {
-                remove_log(metadata, self, step, log, proof.clone(), "the topic has been deleted");
+                let why = "the topic has been deleted";
+
+                match self.end_to_save(metadata, log, delta.records.is_some()) {
+                    Some(end) if proof.is_ok() => {
+                        let topic = close_log(metadata, self, step, log, why);
+                        self.keep_deleted(step, end, topic);
+                    }
+                    _ => remove_log(metadata, self, step, log, proof.clone(), why),
+                }
             }
 
             if let Some(name) = name {

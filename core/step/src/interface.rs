@@ -28,6 +28,7 @@ use quipu_storage::remote::orders::{RemoteOrder, RemoteOutcome};
 use quipu_storage::remote::read::RemoteLookup;
 use quipu_storage::remote::store::RemoteResult;
 
+use crate::ends_order::{EndsOrder, SavedEnds};
 use crate::log_line::LogLine;
 use crate::peer::handshake::PeerIdentity;
 use crate::peer::message::{Channel, PeerMessage};
@@ -106,6 +107,8 @@ pub enum Input {
     },
     /// The sweep that [`Effect::Sweep`] ordered has ended.
     Swept(Box<Swept>),
+    /// The uploads that [`Effect::SaveEnds`] ordered have ended.
+    EndsSaved(Box<SavedEnds>),
     /// The shell has tried to download a part of an object for a client.
     Downloaded {
         /// The object.
@@ -272,6 +275,8 @@ pub enum Effect {
     },
     /// Run `quipu_remote::sweep::run`, in the same way.
     Sweep(Box<SweepOrder>),
+    /// Run `quipu_remote::ends::save`, in the same way.
+    SaveEnds(Box<EndsOrder>),
     /// Use this access key and secret for the remote storage, or else those of the start.
     AccessKeys(Option<AccessKeys>),
     /// Let the cleaner of the log directory do one step, beside the lane. The next order follows

@@ -10,6 +10,7 @@ pub mod audit_log;
 pub mod authorization;
 pub mod config_requests;
 pub mod cordon_checks;
+pub mod ends_order;
 pub mod history;
 pub mod interface;
 pub mod leader_hints;

@@ -41,6 +41,20 @@ pub struct SweepOrder {
     pub attempt: u32,
     /// [`Findings::examined`] of the sweep before.
     pub examined: BTreeMap<SharedId, bool>,
+    /// The manifests that are known to have no secrets.
+    pub cleared: Cleared,
+}
+
+/// How far the manifests are known to have no secrets. Those of 1.0.0 may have some.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cleared {
+    /// None is.
+    #[default]
+    None,
+    /// This one and all earlier ones.
+    UpTo(ManifestId),
+    /// All, and no broker stores any that has.
+    All,
 }
 
 /// What a sweep has done, until it ended or failed.
@@ -62,6 +76,10 @@ pub struct Swept {
     pub error: Option<RemoteError>,
     /// The number of ids that it has drawn for new objects.
     pub attempts: u64,
+    /// How far it has cleared the manifests.
+    pub cleared: Cleared,
+    /// The number of manifests that it has replaced because of their secrets.
+    pub replaced_manifests: usize,
 }
 
 /// The result of comparing a store with its manifest.

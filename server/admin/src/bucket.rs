@@ -1,6 +1,6 @@
 //! The commands for the remote storage of a cluster.
 
-use quipu_base::config::remote::COMMAND;
+use quipu_base::config::remote::{COMMAND, NOT_TAKEN_OVER, TAKING_OVER};
 use quipu_base::health::code::Code;
 
 use crate::cluster_view::ClusterView;
@@ -23,11 +23,29 @@ pub async fn command(cluster: &Connection, command: &str) -> Result<bool, AdminE
     Ok(true)
 }
 
-/// Returns why the cluster does not write to its store yet, or `None` once it does.
-pub async fn hindrance(cluster: &Connection) -> Result<Option<String>, AdminError> {
-    let health = examine(cluster, &[]).await?;
-    let text_of =
-        |code| health.findings.iter().find(|it| it.code == code).map(|it| it.text.clone());
+/// A cluster's standing in its store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Ownership {
+    /// It writes there.
+    Owner,
+    /// Its take-over waits for the owner's sign of life to become stale.
+    Waiting,
+    /// Its take-over fails for this reason, and is tried again.
+    Hindered(String),
+    /// It only reads for this reason, and no take-over is under way.
+    Reader(String),
+}
 
-    Ok(text_of(Code::RemoteReadOnly).map(|state| text_of(Code::RemoteStorage).unwrap_or(state)))
+/// Returns the cluster's standing in its store.
+pub async fn ownership(cluster: &Connection) -> Result<Ownership, AdminError> {
+    let health = examine(cluster, &[]).await?;
+    let texts =
+        |code| health.findings.iter().filter(move |it| it.code == code).map(|it| it.text.clone());
+
+    Ok(match texts(Code::RemoteReadOnly).any(|text| text.contains(TAKING_OVER)) {
+        true => texts(Code::RemoteStorage)
+            .find(|text| text.contains(NOT_TAKEN_OVER))
+            .map_or(Ownership::Waiting, Ownership::Hindered),
+        false => texts(Code::RemoteReadOnly).next().map_or(Ownership::Owner, Ownership::Reader),
+    })
 }

@@ -252,6 +252,17 @@ pub enum CommandError {
     #[error("the take-over has not ended, and the cluster keeps trying: {0}")]
     NotTakenOver(String),
     #[error(
+        "the remote storage was not taken over, because its owner is running. To replace that \
+         cluster, stop it first"
+    )]
+    OwnerIsAlive,
+    #[error("the topic {topic} exists; choose another name")]
+    NameTaken { topic: String },
+    #[error("a record could not be written: {cause}")]
+    NotImported { cause: quipu_client::Failure },
+    #[error("cannot start threads: {0}")]
+    Threads(std::io::Error),
+    #[error(
         "broker {broker} stays in maintenance: it has {replicas} out of sync. Start it, or let it \
          catch up, and run this again"
     )]

@@ -54,6 +54,7 @@ mod stdout_closed;
 pub mod table;
 pub mod tools;
 mod topic;
+pub mod topic_import;
 mod topic_output;
 mod txn;
 mod txn_end;

@@ -38,7 +38,7 @@ pub(crate) struct Remote {
     pub(crate) format: Format,
     pub(crate) timeout: Duration,
     /// True if the user has chosen the timeout. It then applies to refused connections too.
-    has_own_timeout: bool,
+    pub(crate) has_own_timeout: bool,
     /// The flags that name the cluster, for commands that are suggested.
     pub(crate) cluster_flags: String,
     file: ClientFile,

@@ -23,7 +23,9 @@ pub(super) fn print(args: &RestoreArgs, report: &RestoreReport) {
     }
 
     if args.take_over {
-        say("stop the old brokers if they still run: they serve their clients, but upload nothing");
+        say(
+            "the old cluster is fenced: if its brokers return, they serve clients, but upload nothing",
+        );
     }
 
     let store = store_flags(args, report);
@@ -45,7 +47,7 @@ pub(super) fn print(args: &RestoreArgs, report: &RestoreReport) {
 
 /// Returns the settings of the store, without its keys.
 fn store_flags(args: &RestoreArgs, report: &RestoreReport) -> String {
-    let url = if args.take_over { &args.from } else { "NEW_URL" };
+    let url = if args.take_over { &args.source.from } else { "NEW_URL" };
     let is_shown = |pair: &&String| {
         ![ACCESS_KEYS[0], ACCESS_KEYS[1], REMOTE_URL].iter().any(|it| pair.starts_with(it))
     };
@@ -54,7 +56,7 @@ fn store_flags(args: &RestoreArgs, report: &RestoreReport) -> String {
     pairs.extend(
         (report.interval_ms > 0).then(|| format!("{UPLOAD_INTERVAL}={}", report.interval_ms)),
     );
-    pairs.extend(args.set.iter().filter(is_shown).cloned());
+    pairs.extend(args.source.set.iter().filter(is_shown).cloned());
 
     pairs.iter().map(|pair| format!("--set {}", word(pair))).collect::<Vec<_>>().join(" ")
 }

@@ -94,6 +94,11 @@ pub(super) fn print_report(report: &RestoreReport, is_dry_run: bool) {
     }
 
     print_warnings(report);
+    print_losses(report, is_dry_run);
+}
+
+/// Prints the records that the store has lost.
+pub(super) fn print_losses(report: &RestoreReport, is_dry_run: bool) {
     for damage in &report.damaged_manifests {
         say(format_args!("LOST: the changes in a newer manifest: {damage}"));
     }
@@ -124,6 +129,11 @@ pub(super) fn print_report(report: &RestoreReport, is_dry_run: bool) {
 }
 
 fn print_restore_point(report: &RestoreReport) {
+    let reaches_deletion = |it: &RestoredPartition| it.reaches_deletion == Some(true);
+    if !report.partitions.is_empty() && report.partitions.iter().all(reaches_deletion) {
+        return say("restore point: the deletion");
+    }
+
     match report.restore_point {
         None => say(
             "LACKING: the cluster had no quipu.remote.upload.interval.ms, so the store has only the \
@@ -159,12 +169,6 @@ fn print_warnings(report: &RestoreReport) {
         ),
     }
 
-    if report.precedes_deletion && report.restore_point.is_some() {
-        say(
-            "warning: the deletion has also removed the records that were not copied yet, so those after \
-             the restore point may be missing",
-        );
-    }
     if let Some(next) = report.changed_until {
         say(format_args!(
             "warning: topics, configs, users or ACLs were changed between that manifest and {}; the restore has \
@@ -200,7 +204,18 @@ fn print_warnings(report: &RestoreReport) {
     }
 }
 
-fn print_lacks(report: &RestoreReport) {
+/// Prints what the store has never had.
+pub(super) fn print_lacks(report: &RestoreReport) {
+    let cut_short = report.partitions.iter().filter(|it| it.reaches_deletion == Some(false));
+    for it in cut_short {
+        let end = it.offsets.as_ref().map_or(0, |offsets| offsets.end.0);
+
+        say(format_args!(
+            "LACKING: any records that {}-{} had from offset {end} on, when its topic was deleted",
+            it.topic, it.partition
+        ));
+    }
+
     for why in &report.unreadable_later {
         say(format_args!("LACKING: the newest records of some partitions: {why}"));
     }

@@ -114,6 +114,9 @@ pub const NAMES: &[(&str, &str)] = &[
     ("T11", "restored-cluster-works"),
     ("T12", "damage-costs-only-its-records"),
     ("T13", "restore-until"),
+    ("T14", "live-owner-stays"),
+    ("T15", "deleted-log-is-uploaded"),
+    ("T16", "undo-is-whole"),
 ];
 
 /// Returns the id of a claim with its name, as `S4 (leaders-have-committed)`.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::fault::Fault;
 use super::mistake::CopyKind;
 use crate::bucket::BucketFaults;
 
@@ -48,5 +49,30 @@ pub enum Sequel {
         takes_over: bool,
         /// Whether it is restored until the time of the last rehearsal.
         goes_back: bool,
+        /// What an operator starts beside it, once it is idle.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        rehearsal: Option<Rehearsal>,
     },
+}
+
+/// A rehearsal that tries to take the bucket from a running cluster.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Rehearsal {
+    /// A restore with a take-over.
+    Restore,
+    /// A clone on snapshots that were only just taken. Its operator does what its health advises.
+    Clone,
+}
+
+/// Returns whether a fault may make a disk lose a deleted log, fail to read it, or need its room.
+pub(crate) fn harms_undo(fault: &Fault) -> bool {
+    match fault {
+        Fault::Triggered { what, .. } => harms_undo(what),
+        Fault::Full { .. }
+        | Fault::FailReads { .. }
+        | Fault::FailOpens { .. }
+        | Fault::Volume { .. }
+        | Fault::Mistake(_) => true,
+        other => other.damages(),
+    }
 }

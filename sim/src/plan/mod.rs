@@ -95,7 +95,7 @@ pub struct Plan {
     /// Set if the plan is about a heavy load. The claims B1 to B7 apply then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expectations: Option<Expectations>,
-    /// Set if the brokers have a remote storage. The claims T1 to T13 apply then.
+    /// Set if the brokers have a remote storage. The claims T1 to T16 apply then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<BucketPlan>,
     /// Whether the run goes on as soon as the healed cluster has converged. Otherwise the cluster is

@@ -216,7 +216,10 @@ impl Process {
                 let result = reader.look(log, what, below);
                 self.inputs.push_back(Input::Looked { lookup, result });
             }
-            Effect::Remote { .. } | Effect::Sweep(_) | Effect::RemoteLook { .. } => {
+            Effect::Remote { .. }
+            | Effect::Sweep(_)
+            | Effect::SaveEnds(_)
+            | Effect::RemoteLook { .. } => {
                 panic!("it has no remote storage")
             }
             Effect::Clean(order) => {

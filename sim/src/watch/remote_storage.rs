@@ -8,12 +8,24 @@ use quipu_step::interface::Effect;
 use quipu_storage::ops::StoreOp;
 
 use super::Watch;
-use crate::claims::tiering::is_tiered;
+use crate::claims::tiering::{UPLOADS_ENDS, is_tiered, undo};
 use crate::committed_partitions::CommittedPartitions;
 use crate::log_model::BrokerModel;
 use crate::scene::Scene;
 
 impl Watch {
+    /// Checks the claim T15, while the model still has the log that an effect removes.
+    pub(super) fn check_removal(&mut self, scene: &Scene<'_>, effect: &Effect) {
+        if let Effect::Store { op: StoreOp::Remove { log }, .. } = effect
+            && scene.broker.image().topic_by_id(log.topic).is_none()
+            && let Some(catalog) = &mut self.catalog
+            && let Some(replica) = self.models[scene.server].logs.get(log)
+        {
+            let verdict = undo::check_removal(catalog, *log, replica);
+            catalog.verdicts.extend(verdict.map(|it| (UPLOADS_ENDS, it)));
+        }
+    }
+
     /// Records what an effect commits or deletes.
     pub(super) fn note_tiers(&mut self, scene: &Scene<'_>, effect: &Effect) {
         if let Effect::Store { op: StoreOp::Trim { log, start }, .. } = effect

@@ -21,10 +21,14 @@ pub use super::topic_plan::TopicPlan;
 use super::{Env, Workload, produce_by_hand};
 use crate::history::{Fate, Trim};
 
+/// The actions from the creation of a topic to its deletion by mistake.
+const ACTIONS_A_MISTAKE: u64 = 7;
+
 /// The plan of an operator.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TopicOperatorPlan {
-    /// The topics of the load. They are created first, and requested again until they exist.
+    /// The topics of the load. They are created first, and requested again until they exist. An operator
+    /// without any fills a topic and deletes it by mistake, over and over.
     pub topics: Vec<TopicPlan>,
     /// The approximate time between other actions, in milliseconds; 0 for no others.
     pub every_ms: u64,
@@ -84,6 +88,9 @@ impl TopicOperator {
     }
 
     fn do_something(&mut self, env: &mut Env<'_>) {
+        if self.plan.topics.is_empty() {
+            return self.fill_and_delete(env);
+        }
         if let Some(moves) = self.plan.moves.clone().filter(|moves| env.rng.percent(moves.percent))
         {
             let request = moves.draw(env.rng, &self.plan.topics);
@@ -97,15 +104,21 @@ impl TopicOperator {
         let request = if env.rng.percent(40) {
             return self.write(env, name);
         } else if env.rng.percent(50) {
-            creation(&TopicPlan {
-                name,
-                partitions: 1 + env.rng.below(3) as i32,
-                configs: Vec::new(),
-                replicas: Some(1),
-            })
+            plain_creation(env, name)
         } else {
-            let topics = vec![DeleteTopicState { name: Some(name), ..Default::default() }];
-            DeleteTopicsRequest { topics, timeout_ms: 5_000, ..Default::default() }.into()
+            topic_deletion(name)
+        };
+        self.ask(env, Deed::Other, Target::Controller, request);
+    }
+
+    fn fill_and_delete(&mut self, env: &mut Env<'_>) {
+        let name = "mistaken".to_owned();
+        self.others += 1;
+
+        let request = match self.others % ACTIONS_A_MISTAKE {
+            1 => plain_creation(env, name),
+            0 => topic_deletion(name),
+            _ => return self.write(env, name),
         };
         self.ask(env, Deed::Other, Target::Controller, request);
     }
@@ -200,6 +213,16 @@ pub(super) fn trimmed(result: &Result<Response, CallError>) -> Fate {
         Err(CallError::Failed(_) | CallError::Unsupported(_)) => Fate::Failed,
         _ => Fate::Unknown,
     }
+}
+
+fn topic_deletion(name: String) -> Request {
+    let topics = vec![DeleteTopicState { name: Some(name), ..Default::default() }];
+    DeleteTopicsRequest { topics, timeout_ms: 5_000, ..Default::default() }.into()
+}
+
+fn plain_creation(env: &mut Env<'_>, name: String) -> Request {
+    let partitions = 1 + env.rng.below(3) as i32;
+    creation(&TopicPlan { name, partitions, configs: Vec::new(), replicas: Some(1) })
 }
 
 fn creation(topic: &TopicPlan) -> Request {

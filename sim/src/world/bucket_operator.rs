@@ -31,9 +31,12 @@ pub(super) struct BucketOperator {
     next_command: Moment,
 }
 
+/// The disk and the configs of a broker.
+pub(super) type Machine = (SimDisk, Vec<(String, String)>);
+
 /// The disks and configs of all brokers at one moment.
 pub(super) struct Backup {
-    pub(super) machines: Vec<(SimDisk, Vec<(String, String)>)>,
+    pub(super) machines: Vec<Machine>,
     /// The end of the longest metadata log.
     pub(super) metadata_end: Offset,
 }
@@ -84,7 +87,7 @@ pub(super) fn follow_advice(world: &mut World) {
         world.history.lost_metadata && problems.any(|it| it.contains("`quipu bucket take-over`"))
     };
 
-    if store.read_only.map_or_else(is_fenced, |it| it.take_over.is_none()) {
+    if store.read_only.map_or_else(is_fenced, |_| store.ordered_take_over().is_none()) {
         sometimes("bucket: an operator ends read-only");
         command(world, TAKE_OVER);
     } else if !store.forks.is_empty()

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use quipu_core::exchange::downloads::Download;
 use quipu_protocol::ids::{ConnId, LaneId, LoadId, LogId, LogRange, LookupId, Offset};
+use quipu_step::ends_order::{EndsOrder, SavedEnds};
 use quipu_step::peer::message::Channel;
 use quipu_step::share::dead_letters::DeadLetterOrder;
 use quipu_step::sweep_order::{SweepOrder, Swept};
@@ -153,6 +154,10 @@ pub enum RemoteEvent {
     Sweeps(Box<SweepOrder>),
     /// Its result reaches the broker.
     Swept(Box<Swept>),
+    /// The ends of deleted logs reach the bucket.
+    Saves(Box<EndsOrder>),
+    /// The result reaches the broker.
+    Saved(Box<SavedEnds>),
     /// Blocks are downloaded in advance.
     Downloads(Box<Download>),
     /// An object is searched by time.

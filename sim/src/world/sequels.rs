@@ -1,4 +1,4 @@
-//! T10 and T11: a second cluster on the backups or on a restore of the first, with the same load.
+//! T10, T11 and T14: a second cluster on the backups or on a restore of the first, with the same load.
 //!
 //! It runs in a world of its own, without faults and with a copy of the bucket. No other claim looks at it.
 
@@ -6,11 +6,13 @@ use quipu_base::config::remote::UPLOAD_INTERVAL;
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
 use quipu_protocol::ids::Offset;
+use quipu_protocol::time::{Instant, Timestamp};
 use quipu_remote::restore::RestoreOptions;
+use quipu_remote::restore::take_over::PendingTakeOver;
 use quipu_storage::remote::keys::Named as Key;
 
 use super::address::peer_address;
-use super::bucket_operator::{self, Backup};
+use super::bucket_operator::{self, Backup, Machine};
 use super::event::Event;
 use super::event_queue::Moment;
 use super::network::Weather;
@@ -18,10 +20,11 @@ use super::tiering::{clock_spread_ms, restore_options};
 use super::{LOOK, Phase, World};
 use crate::bucket::{BucketFaults, SimBucket};
 use crate::claims::Verdict;
+use crate::claims::load::Named;
 use crate::claims::tiering::restore::Restored;
-use crate::claims::tiering::{COPY_ONLY_READS, RESTORED_GOES_ON};
+use crate::claims::tiering::{COPY_ONLY_READS, LIVE_OWNER_STAYS, RESTORED_GOES_ON, one_owner};
 use crate::history::{COMPACTED, Fate, FinalLog};
-use crate::plan::bucket::Sequel;
+use crate::plan::bucket::{Rehearsal, Sequel};
 use crate::plan::mistake::CopyKind;
 use crate::plan::{Deeds, Plan, ServerPlan, UserPlan};
 use crate::workload::topic_operator::TopicOperatorPlan;
@@ -34,6 +37,8 @@ const LOAD_EVENTS: u64 = 6_000;
 const PATIENCE: Moment = 300_000_000;
 /// How long a copy may take to serve.
 const STARTS_IN: Moment = 60_000_000;
+/// How long an owner may take to notice a manifest of another cluster.
+const NOTICES_IN: Moment = 12_000_000;
 
 /// The configs that belong to one machine, or to the old cluster.
 const NOT_RESTORED: [&str; 10] = [
@@ -57,16 +62,98 @@ pub(super) fn run(first: &mut World) {
     let Some((sequel, catalog)) = sequel.zip(first.watch.catalog.as_ref()) else { return };
     let bucket = catalog.bucket.copy();
 
-    let (claim, verdict) = match sequel {
-        Sequel::Drill(kind) => (COPY_ONLY_READS, drill(first, &bucket, kind)),
-        Sequel::Restore { takes_over, goes_back } => {
-            (RESTORED_GOES_ON, go_on_restored(first, bucket, takes_over, goes_back))
+    match sequel {
+        Sequel::Drill(kind) => {
+            let verdict = drill(first, &bucket, kind);
+            judge(first, COPY_ONLY_READS, verdict);
         }
-    };
+        Sequel::Restore { takes_over, goes_back, rehearsal } => {
+            let Some(second) = go_on_restored(first, bucket, takes_over, goes_back) else { return };
+            judge(first, RESTORED_GOES_ON, Some(second.as_ref().map(drop).map_err(String::clone)));
+
+            let verdict =
+                second.ok().zip(rehearsal).and_then(|(mut owner, it)| rehearse(&mut owner, it));
+            judge(first, LIVE_OWNER_STAYS, verdict);
+        }
+    }
+}
+
+fn judge(first: &mut World, claim: Named, verdict: Option<Verdict>) {
     if let Some(verdict) = verdict {
         first.watch.applied.insert(claim.0);
         first.watch.check(claim, verdict);
     }
+}
+
+/// Tries to take the bucket from a cluster whose clients have ended.
+fn rehearse(owner: &mut World, rehearsal: Rehearsal) -> Option<Verdict> {
+    let bucket = owner.servers[0].bucket.clone();
+    let catalog = owner.servers.newest()?.image().remote();
+    let before = catalog.owner.filter(|_| catalog.store.stored.is_some())?;
+
+    match rehearsal {
+        Rehearsal::Restore => restore_beside(owner, &bucket)?,
+        Rehearsal::Clone => clone_beside(owner, &bucket)?,
+    }
+    Some(one_owner::check(&bucket, before, owner.servers.newest()?.image().remote()))
+}
+
+fn restore_beside(owner: &mut World, bucket: &SimBucket) -> Option<()> {
+    // The operator's clock has nothing to do with those of the brokers.
+    let options =
+        RestoreOptions { takes_over: true, token: 1, ..restore_options(Timestamp(i64::MAX / 2)) };
+    let mut pending = PendingTakeOver::begin(bucket, &options).ok()?;
+
+    run_while(owner, PATIENCE, |it| {
+        matches!(pending.advance(bucket, || Instant(it.queue.now())), Ok(Some(_)))
+    })
+    .then_some(())
+}
+
+fn clone_beside(owner: &mut World, bucket: &SimBucket) -> Option<()> {
+    let Backup { machines, .. } = Backup::of(&owner.plan, &owner.servers)?;
+    let mut clone = copy_on(owner, machines, bucket, CopyKind::Snapshot);
+    clone.phase = Phase::Rest;
+
+    // It ends once the clone has written, or its take-over has ended in one way or the other.
+    let mut has_asked = false;
+    let stored = owner.servers.newest()?.image().remote().store.stored.as_ref().map(|it| it.id);
+    run_while(&mut clone, PATIENCE, |it| {
+        run_while(owner, LOOK, |_| true);
+        let Some(store) = it.servers.newest().map(|it| &it.image().remote().store) else {
+            return true;
+        };
+
+        let is_asking = store.ordered_take_over().is_some();
+        let goes_on =
+            if has_asked { is_asking } else { store.stored.as_ref().map(|it| it.id) <= stored };
+        has_asked |= is_asking;
+
+        if !has_asked {
+            bucket_operator::follow_advice(it);
+        }
+        goes_on
+    });
+
+    run_while(owner, NOTICES_IN, |_| true);
+    Some(())
+}
+
+/// Returns a world that starts on copies of these disks.
+fn copy_on(original: &World, machines: Vec<Machine>, bucket: &SimBucket, kind: CopyKind) -> World {
+    let configs = machines.iter().map(|(_, configs)| configs.clone()).collect();
+    let mut copy = second_world(original, configs, bucket);
+
+    for (server, (disk, _)) in copy.servers.iter_mut().zip(machines) {
+        disk.calm();
+        disk.set_room(None);
+        server.disk = disk;
+        server.flags.restored = kind == CopyKind::DeclaredSnapshot;
+        if kind == CopyKind::Files {
+            server.disk.renew_identities();
+        }
+    }
+    copy
 }
 
 fn drill(first: &mut World, bucket: &SimBucket, kind: CopyKind) -> Option<Verdict> {
@@ -82,18 +169,7 @@ fn drill(first: &mut World, bucket: &SimBucket, kind: CopyKind) -> Option<Verdic
         return None;
     }
 
-    let mut copy =
-        second_world(first, machines.iter().map(|(_, configs)| configs.clone()).collect(), bucket);
-    for (server, (disk, _)) in copy.servers.iter_mut().zip(machines) {
-        disk.calm();
-        disk.set_room(None);
-        server.disk = disk;
-        server.flags.restored = kind == CopyKind::DeclaredSnapshot;
-        if kind == CopyKind::Files {
-            server.disk.renew_identities();
-        }
-    }
-
+    let mut copy = copy_on(first, machines, bucket, kind);
     run_while(&mut copy, STARTS_IN, |it| it.servers.brokers().all(|broker| !broker.is_ready()));
     run_load(&mut copy);
     if let Some(key) = bucket
@@ -126,7 +202,7 @@ fn go_on_restored(
     bucket: SimBucket,
     takes_over: bool,
     goes_back: bool,
-) -> Option<Verdict> {
+) -> Option<Result<World, String>> {
     let now = first.servers.iter().map(|it| it.clock.at(first.queue.now()).wall).max()?;
 
     // The limits and quotas of that time would be inherited, and nobody would lift them.
@@ -135,7 +211,7 @@ fn go_on_restored(
     let goes_back = goes_back && !has_limits;
     let until =
         first.bucket_operator.rehearsed.as_ref().filter(|_| goes_back).map(|point| point.at);
-    let options = RestoreOptions { takes_over, until, ..restore_options(now) };
+    let options = RestoreOptions { takes_over, until, token: 2, ..restore_options(now) };
     clock_spread_ms(&first.plan)?;
 
     let restored = Restored::from(&bucket, options, None).transpose()?;
@@ -161,7 +237,7 @@ fn go_on_restored(
             Some(report) if !report.is_intact() => {
                 Err(format!("its own restore lacks records: {report:?}"))
             }
-            _ => Ok(()),
+            _ => Ok(second),
         }
     }))
 }

@@ -459,6 +459,7 @@ impl Server {
                 self.plan_remote(around.queue, RemoteEvent::Runs(job, order))
             }
             Effect::Sweep(order) => self.plan_remote(around.queue, RemoteEvent::Sweeps(order)),
+            Effect::SaveEnds(order) => self.plan_remote(around.queue, RemoteEvent::Saves(order)),
             Effect::Clean(order) => self.plan_cleaning(around.queue, order),
             Effect::Rules(rules) => process.rules = rules,
             Effect::Quotas(quotas, window) => process.meter.set(quotas, window),

@@ -12,15 +12,18 @@ use crate::bucket::SimBucket;
 use crate::claims::Verdict;
 use crate::claims::load::Named;
 use crate::claims::tiering::catalog::Catalog;
+use crate::claims::tiering::copied_topics::CopiedTopics;
 use crate::claims::tiering::delete_delay::DeleteDelay;
 use crate::claims::tiering::last_copies::{forgotten_object, manifest_ahead};
 use crate::claims::tiering::restore::Restored;
 use crate::claims::tiering::until::PointInTime;
 use crate::claims::tiering::{
     CATCHES_UP, DAMAGE_IS_LOCAL, KEEPS_LAST_COPIES, NO_LEAKS, RESTORES_KEYS, RESTORES_PREFIXES,
-    RESTORES_TRANSACTIONS, RESTORES_UNTIL, damage, outcome, whole_transactions,
+    RESTORES_TRANSACTIONS, RESTORES_UNTIL, UNDO_IS_WHOLE, damage, outcome, undo,
+    whole_transactions,
 };
 use crate::history::History;
+use crate::plan::bucket::harms_undo;
 use crate::plan::fault::Fault;
 use crate::plan::mistake::Mistake;
 use crate::plan::{BucketPlan, Plan};
@@ -64,6 +67,9 @@ pub(super) fn begin(
         clock_spread_ms(plan).map(|spread_ms| plan.config(DELETE_DELAY, 0) - 2 * spread_ms);
 
     catalog.delay = least_ms.filter(|ms| *ms > 0).map(DeleteDelay::new);
+    catalog.undo = least_ms
+        .filter(|_| !plan.faults.iter().any(|it| harms_undo(&it.what)))
+        .map(|ms| CopiedTopics::new(ms * 9 / 10));
     watch.catalog = Some(catalog);
     for (index, (at_ms, _)) in deeds.iter().enumerate() {
         queue.plan(at_ms * 1000, Event::Bucket(index));
@@ -160,7 +166,7 @@ impl BucketChecks<'_> {
         is_in_order || self.history.lost_metadata
     }
 
-    /// Restores the cluster from its bucket into a disk of its own, and checks claims T5 to T7. Then it
+    /// Restores the cluster from its bucket into a disk of its own, and checks claims T5 to T7 and T16. Then it
     /// does so until an earlier time, or with a damaged object.
     pub(super) fn rehearse_restore(&mut self) {
         let Some(catalog) = self.watch.catalog.as_ref().filter(|_| !self.history.lost_metadata)
@@ -184,6 +190,9 @@ impl BucketChecks<'_> {
 
         let mut verdicts = self.check_restore(&restored, catalog);
         verdicts.push((RESTORES_KEYS, restored.has_newest_values(self.history)));
+        verdicts.extend(
+            undo::check_undeletes(catalog, &bucket).into_iter().map(|it| (UNDO_IS_WHOLE, Some(it))),
+        );
 
         match earlier.filter(|_| rng.percent(50)) {
             _ if !catalog.lost.is_empty() => {}

@@ -41,6 +41,8 @@ class Broker:
         arguments, variables = self.source(self.with_ports(self.settings), self.home)
 
         command = [self.binary, "serve", f"--data-dir={self.home}/data", "--log-level=trace", *base_flags, *arguments]
+        # The mock of a store answers only during a probe, so the start must not wait for it.
+        command += ["--new-cluster"] if "quipu.remote.storage.url" in self.base else []
         self.process = Process(command, self.home / "log", variables)
 
         try:

@@ -23,7 +23,17 @@ pub const TAKE_OVER: &str = "take-over";
 /// The command that lets sweeps delete what take-overs have left out.
 pub const GIVE_UP: &str = "give-up";
 
-/// The delete delay of a new store, in milliseconds.
+/// What health says while a take-over is under way. The command line waits as long.
+pub const TAKING_OVER: &str =
+    "this cluster takes its remote storage over once the owner's sign of life is stale";
+/// What health says while a take-over fails.
+pub const NOT_TAKEN_OVER: &str = "the remote storage cannot be taken over";
+
+/// The longest and the shortest time between two manifests of an idle cluster, in milliseconds.
+const LONGEST_RENEWAL_MS: i64 = 30_000;
+const SHORTEST_RENEWAL_MS: i64 = 1_000;
+
+/// The delete delay unless it is set, in milliseconds.
 pub const DEFAULT_DELETE_DELAY_MS: i64 = 24 * 3_600_000;
 
 /// How far the clocks of brokers may differ for a restore, in milliseconds.
@@ -150,7 +160,12 @@ impl RemoteConfig {
         self.upload_interval_ms.map(|interval| interval / 3)
     }
 
-    /// Returns how often manifests are stored, and small uploads are collected.
+    /// Returns the longest time between two manifests. Each is the owner's sign of life.
+    pub fn renewal_ms(&self) -> i64 {
+        self.period_ms().min(self.task_interval_ms).clamp(SHORTEST_RENEWAL_MS, LONGEST_RENEWAL_MS)
+    }
+
+    /// Returns how often changes are stored in a manifest, and small uploads are collected.
     pub fn period_ms(&self) -> i64 {
         self.copy_period_ms().unwrap_or(self.task_interval_ms)
     }

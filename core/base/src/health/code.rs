@@ -181,6 +181,9 @@ codes! {
     /// The bucket has objects that a take-over has left out.
     RemoteLeftOut: "remote_left_out", Note,
         "Restore what you need of them, and then run `quipu bucket give-up`.";
+    /// The bucket may lack records that were deleted.
+    UndoIncomplete: "undo_incomplete", Note,
+        "If the deletion was a mistake, check what `quipu undelete` or `quipu restore` brings back.";
     /// Not all replicas are read within `quipu.scrub.interval.ms`.
     ScrubBehind: "scrub_behind", Note,
         "Raise quipu.scrub.bytes.per.second.";

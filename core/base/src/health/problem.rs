@@ -87,6 +87,8 @@ pub enum Problem {
     RackMissing { broker: i32 },
     /// After a restore, it may have committed an aborted transaction in each of these partitions.
     CommitDoubtful { partitions: Vec<NamedPartition> },
+    /// It has removed deleted records before they were uploaded.
+    UndoIncomplete { report: String },
 }
 
 impl Problem {
@@ -114,6 +116,7 @@ impl Problem {
             Problem::RemoteReadOnly { .. } => Code::RemoteReadOnly,
             Problem::RestorePointOld { .. } => Code::RestorePointOld,
             Problem::RemoteLeftOut { .. } => Code::RemoteLeftOut,
+            Problem::UndoIncomplete { .. } => Code::UndoIncomplete,
             Problem::ScrubBehind => Code::ScrubBehind,
             Problem::CompactionStalled { .. } => Code::CompactionStalled,
             Problem::DeadLettersBlocked { .. } => Code::DeadLettersBlocked,

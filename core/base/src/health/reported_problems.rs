@@ -78,9 +78,9 @@ fn of_cluster(problem: &Problem) -> Option<(Vec<i32>, String)> {
             );
             (vec![*first, *second], text)
         }
-        Problem::RemoteReadOnly { report } | Problem::RemoteLeftOut { report } => {
-            (Vec::new(), report.clone())
-        }
+        Problem::RemoteReadOnly { report }
+        | Problem::RemoteLeftOut { report }
+        | Problem::UndoIncomplete { report } => (Vec::new(), report.clone()),
         Problem::RestorePointOld { age_ms, interval_ms } => {
             let lacks = age_ms.map_or("they have not been complete yet".to_owned(), |ms| {
                 format!("a restore may lack the last {}", duration(ms))

@@ -361,12 +361,12 @@ impl Log {
         is_emptied
     }
 
-    /// Returns the new log start offset under these limits, or `None` if no committed record expires.
+    /// Returns the offset below which committed records expire under these limits, if any segment does.
     pub fn expire(&mut self, keep: Retention, now: Timestamp) -> Option<Offset> {
         self.segments.review_writes(keep, now);
         let expired = self.segments.expired(self.counting_committed(keep), now, self.end)?;
 
-        Some(expired.min(self.high)).filter(|to| *to > self.start)
+        Some(expired.min(self.high))
     }
 
     /// Notes that the files no longer have the deleted records below `base`.

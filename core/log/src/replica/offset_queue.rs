@@ -55,6 +55,11 @@ impl<W> Waiters<W> {
         self.queue.iter().map(|(_, waiter)| waiter)
     }
 
+    /// Returns the highest offset that a request waits for.
+    pub fn highest(&self) -> Option<Offset> {
+        self.queue.back().map(|(offset, _)| *offset)
+    }
+
     /// Returns whether no request waits.
     pub fn is_empty(&self) -> bool {
         self.queue.is_empty()

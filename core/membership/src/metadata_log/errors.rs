@@ -95,6 +95,18 @@ pub(crate) enum StartRefusal {
     )]
     RestoredTwice { other: BrokerId },
     #[error(
+        "this broker has no records, and quipu.remote.storage.url belongs to another cluster. If that \
+         is its cluster, mount its volume, start it with --join, or run `quipu restore`. Otherwise \
+         give it another URL"
+    )]
+    BucketOfAnotherCluster,
+    #[error(
+        "this broker would form a new cluster, but cannot see whether quipu.remote.storage.url \
+         belongs to an existing one. Remove the cause that is logged above, or start once with \
+         --new-cluster"
+    )]
+    BucketUnknown,
+    #[error(
         "this broker has lost its metadata, and has not finished copying it. Start it with \
          --voters and without --recover-quorum, beside a broker that has the metadata"
     )]

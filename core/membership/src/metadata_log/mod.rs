@@ -6,6 +6,7 @@ pub(crate) mod current_voters;
 pub(crate) mod driver;
 pub(crate) mod errors;
 pub(crate) mod fetches;
+pub(crate) mod foreign_bucket;
 pub(crate) mod join_quorum;
 pub(crate) mod new_cluster;
 pub(crate) mod newer_observers;

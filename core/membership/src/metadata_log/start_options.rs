@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use quipu_metadata::Metadata;
 use quipu_metadata::quorum::Voters;
-use quipu_protocol::ids::BrokerId;
+use quipu_protocol::ids::{BrokerId, TopicId};
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
 
@@ -24,6 +24,20 @@ pub struct StartOptions {
     pub new_cluster: bool,
     /// `--recover-quorum`: become the only voter, since a majority of the voters is lost for good.
     pub recover_quorum: bool,
+    /// What the start of a broker without partitions has found in its bucket.
+    pub bucket: FoundBucket,
+}
+
+/// The owner of a broker's bucket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FoundBucket {
+    /// It has none, or the start had no reason to look.
+    #[default]
+    Free,
+    /// The cluster with this store id.
+    OwnedBy(TopicId),
+    /// The bucket could not be read.
+    Unknown,
 }
 
 /// Checks that the configured list contains every committed voter that no operator has added.

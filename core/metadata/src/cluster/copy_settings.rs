@@ -15,9 +15,7 @@ use crate::cluster::image::MetadataImage;
 impl MetadataImage {
     /// Returns how long deleted records stay in the store, in milliseconds.
     pub fn delete_delay_ms(&self) -> i64 {
-        let default = if self.remote.store.is_new { DEFAULT_DELETE_DELAY_MS } else { 0 };
-
-        self.safeguards.settings.of_copies(DELETE_DELAY).unwrap_or(default)
+        self.safeguards.settings.of_copies(DELETE_DELAY).unwrap_or(DEFAULT_DELETE_DELAY_MS)
     }
 }
 

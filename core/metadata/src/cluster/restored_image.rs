@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::config::broker::RESTORED_AT;
+use quipu_base::config::broker_table::broker_def;
 use quipu_base::config::remote::{ACCESS_KEYS, UPLOAD_INTERVAL};
-use quipu_base::config::{BrokerConfig, Settings};
+use quipu_base::config::{BrokerConfig, ConfigDef, Settings, topic_defaults};
 use quipu_base::topic_names::TRANSACTION_STATE;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId};
 use quipu_protocol::time::Timestamp;
@@ -11,7 +13,7 @@ use quipu_storage::remote::keys::{ManifestId, Owner};
 
 use crate::cluster::balancer::state::BalancerRecord;
 use crate::cluster::broker_settings::AuthorizerMode;
-use crate::cluster::image::{MetadataImage, Topic};
+use crate::cluster::image::{Configs, MetadataImage, Topic};
 use crate::cluster::partition::PartitionState;
 use crate::cluster::producer_ids::first_id_of;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
@@ -25,6 +27,16 @@ const PRODUCER_ID_GAP: i64 = 1 << 32;
 
 /// The configs that name the old cluster's brokers.
 const THROTTLED_REPLICAS: &str = "replication.throttled.replicas";
+
+impl Topic {
+    /// Returns the configs that a restore keeps.
+    pub fn restored_configs(&self) -> Configs {
+        let mut configs = self.configs.clone();
+
+        configs.retain(|name, _| !name.ends_with(THROTTLED_REPLICAS));
+        configs
+    }
+}
 
 impl MetadataImage {
     /// Returns the topics that a restore keeps. The state of transactions is not among them: each
@@ -50,17 +62,25 @@ impl MetadataImage {
         BrokerConfig::new(settings)
     }
 
-    /// Appends the snapshot for a manifest to other bytes. It lacks the keys of the store, with which
-    /// any reader could write, and which would override those of a restored cluster.
+    /// Appends the snapshot for a manifest to other bytes. Of the brokers' configs, it has only those
+    /// that a restore uses.
     pub fn encode_for_manifest(&self, before: Vec<u8>) -> Vec<u8> {
-        let is_key = |name: &String| ACCESS_KEYS.contains(&name.as_str());
-        if !self.broker_configs.values().any(|configs| configs.keys().any(is_key)) {
+        if !self.has_private_configs() {
             return self.encode_after(before);
         }
 
         let mut image = self.clone();
-        image.broker_configs.values_mut().for_each(|it| it.retain(|name, _| !is_key(name)));
+        for (owner, configs) in &mut image.broker_configs {
+            configs.retain(|name, _| is_restored(*owner, name));
+        }
         image.encode_after(before)
+    }
+
+    /// Returns whether brokers have configs that do not belong in a manifest, such as secrets.
+    pub fn has_private_configs(&self) -> bool {
+        let mut all = self.broker_configs.iter();
+
+        all.any(|(owner, configs)| configs.keys().any(|name| !is_restored(*owner, name)))
     }
 
     /// Returns the image of a new cluster with the configs and users of this one, and with these of its
@@ -172,7 +192,7 @@ impl MetadataImage {
     }
 
     /// Returns the replication factor that a topic has, or is still to get back.
-    fn factor_of(&self, topic: &Topic) -> usize {
+    pub fn factor_of(&self, topic: &Topic) -> usize {
         let wanted = self.safeguards.regrowth.factors.get(&topic.id).copied();
         let factors = topic.partitions.iter().map(|state| state.target_replicas().len());
 
@@ -180,9 +200,7 @@ impl MetadataImage {
     }
 
     fn restore_topic(&mut self, old: &Topic, broker: BrokerId) {
-        let mut configs = old.configs.clone();
-        configs.retain(|name, _| !name.ends_with(THROTTLED_REPLICAS));
-
+        let configs = old.restored_configs();
         let id = old.id;
         let name = old.name.clone();
         self.apply(&MetadataRecord::TopicCreated { id, name, replicas: Vec::new(), configs });
@@ -195,4 +213,43 @@ impl MetadataImage {
             .entry(id)
             .and_modify(|topic| topic.partitions = old.partitions.iter().map(restored).collect());
     }
+}
+
+/// Returns whether a restore uses a dynamic config. Those of one broker count only as defaults for
+/// topics. An unknown config may be a secret, as those of listeners are.
+fn is_restored(owner: ConfigOwner, name: &str) -> bool {
+    let has_name =
+        |def: &ConfigDef| def.name == name || def.synonyms.iter().any(|it| it.name == name);
+
+    match owner {
+        ConfigOwner::Cluster => {
+            let is_public = broker_def(name).is_some_and(|def| !def.is_sensitive());
+            name == RESTORED_AT || is_public && !ACCESS_KEYS.contains(&name)
+        }
+        _ => topic_defaults::all().any(has_name),
+    }
+}
+
+#[test]
+fn manifest_has_only_the_configs_that_a_restore_uses() {
+    let one = ConfigOwner::Broker(BrokerId(1));
+    let kept = [(one, "log.retention.ms"), (ConfigOwner::Cluster, "max.connections")];
+    let private = [
+        (one, "listener.name.ssl.ssl.keystore.key"),
+        (one, "ssl.keystore.location"),
+        (ConfigOwner::Cluster, "listener.name.sasl.plain.sasl.jaas.config"),
+        (ConfigOwner::Cluster, "ssl.key.password"),
+        (ConfigOwner::Cluster, ACCESS_KEYS[0]),
+    ];
+    let with = |configs: &[(ConfigOwner, &str)]| {
+        let mut image = MetadataImage::default();
+        for (of, name) in configs {
+            let value = Some("7".into());
+            image.apply(&MetadataRecord::ConfigSet { of: *of, name: (*name).into(), value });
+        }
+        image
+    };
+
+    let manifest = with(&[&kept[..], &private].concat()).encode_for_manifest(Vec::new());
+    assert_eq!(MetadataImage::decode(&manifest), Ok(with(&kept)));
 }

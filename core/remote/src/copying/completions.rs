@@ -4,6 +4,7 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
 use quipu_protocol::ids::{LoadId, LogId, Offset};
 use quipu_replicas::Replicas;
+use quipu_step::ends_order::SavedEnds;
 use quipu_step::step_context::StepContext;
 use quipu_storage::remote::object::RemoteObject;
 use quipu_storage::remote::orders::RemoteOutcome;
@@ -57,12 +58,23 @@ impl Remote {
             (Job::Manifest { .. }, Err(error)) => {
                 self.manifest_failed(step, Work::Manifests, &error)
             }
-            (Job::TakeOver(token), Ok(RemoteOutcome::TookOver(generation))) => {
-                self.report(metadata, step, StoreChange::TookOver { token, generation })
+            (Job::TakeOver(token), Ok(RemoteOutcome::TakeOver(attempt))) => {
+                self.take_over_tried(metadata, step, token, attempt)
             }
             (Job::TakeOver(_), Err(error)) => self.manifest_failed(step, Work::TakeOver, &error),
             (job, outcome) => unreachable!("{job:?} has ended with {outcome:?}"),
         }
+    }
+
+    /// Handles the result of uploading the ends of deleted logs.
+    pub fn ends_saved(&mut self, replicas: &mut Replicas, step: &mut StepContext, ends: SavedEnds) {
+        self.has_work = true;
+
+        match &ends.error {
+            Some(error) => self.problems.failed(step, Work::Ends, error),
+            None => self.problems.succeeded(step, Work::Ends),
+        }
+        self.deleted.saved(replicas, step, ends);
     }
 
     /// Counts a download for a client, and notes what it has found.

@@ -26,6 +26,8 @@ pub(crate) fn visit(
     log: LogId,
 ) {
     remote.proposals.settle(metadata, log);
+    let awaited = replicas.delete_if_copied(metadata, step, log);
+
     let wanted = purpose::wanted(metadata, log);
     let current = metadata.image().remote().log(log);
     let replica =
@@ -55,9 +57,17 @@ pub(crate) fn visit(
 
     let Some((source, led)) = source.zip(remote.led.get_mut(&log)) else { return };
     let trusts_clock = step.is_clock_trusted;
-    let start = due_start(metadata, &source, now, trusts_clock).max(led.delete_to);
+    let mut start = due_start(metadata, &source, now, trusts_clock);
+    match source.remote.purpose {
+        Purpose::Tier => start = start.max(led.delete_to),
+        Purpose::Copy => led.copy_to = led.copy_to.max(awaited.unwrap_or_default()),
+    }
     if !is_behind && !remote.proposals.starts.contains_key(&log) {
         remote.proposals.add(metadata, propose(RemoteChange::RaiseStart(start, now)));
+    }
+
+    if source.remote.purpose == Purpose::Copy && source.remote.end < replica.log.start() {
+        remote.deleted.note_outrun_copy(metadata, step, replica);
     }
 
     remote.problems.set_lacking(step, replica, repairs::describe(&source, led));

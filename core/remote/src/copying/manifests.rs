@@ -7,6 +7,9 @@
 //!
 //! The keeper does this. If it stores none for a while, any broker tries, and the one that succeeds is
 //! the next keeper. Each broker also looks once before it uploads anything.
+//!
+//! An idle keeper stores manifests too. They are the owner's sign of life, which a take-over waits for,
+//! and they tell a clone that it is one.
 
 use quipu_base::config::remote::{DELETE_DELAY, UPLOAD_INTERVAL, late_after_ms};
 use quipu_metadata::Metadata;
@@ -20,7 +23,8 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::remote::keys::{ManifestId, Stamp};
 use quipu_storage::remote::manifest::ManifestHead;
 use quipu_storage::remote::orders::RemoteWork;
-use quipu_storage::remote::owner::Claim;
+use quipu_storage::remote::owner::{Claim, TakeOver};
+use quipu_storage::remote::sign_of_life::{Attempt, OwnerWatch};
 use quipu_storage::remote::store::RemoteError;
 
 use crate::copying::claim;
@@ -34,6 +38,11 @@ const RETRY_MS: i64 = 5_000;
 /// The other brokers wait for the keeper for so many periods, and so many milliseconds more.
 const PATIENCE_PERIODS: i64 = 3;
 const PATIENCE_MS: i64 = 5_000;
+/// A sign of life lasts for so many renewals, and so many milliseconds more.
+const LIFETIME_RENEWALS: i64 = 2;
+const LIFETIME_MS: i64 = 5_000;
+/// A broker that may be a clone leaves its original the time of so many renewals to store a manifest.
+const CLONE_RENEWALS: i64 = 2;
 
 impl Manifests {
     /// Notes a committed record, after which the metadata ends at `end`.
@@ -42,7 +51,10 @@ impl Manifests {
             MetadataRecord::LeaseGranted { .. } => return,
             MetadataRecord::RemoteStore { change, .. } => match **change {
                 StoreChange::Announce { .. } => return,
-                StoreChange::Stored(_) => return self.due_since = None,
+                StoreChange::Stored(_) => {
+                    self.may_be_clone = false;
+                    return self.due_since = None;
+                }
                 _ => false,
             },
             MetadataRecord::Remote(RemoteRecord::Changed { change, .. }) => {
@@ -78,7 +90,8 @@ impl Manifests {
     /// Returns the earliest time for the next attempt. A pause after a slow one leaves room for sweeps.
     fn next_attempt(&self, metadata: &Metadata, is_urgent: bool) -> Instant {
         let Some(last) = &self.attempt else { return Instant::default() };
-        let period_ms = metadata.config().remote.period_ms();
+        let config = &metadata.config().remote;
+        let period_ms = config.period_ms().min(config.renewal_ms());
         let period_ms = match () {
             () if self.has_failed => period_ms.min(RETRY_MS),
             () if is_urgent => period_ms.min(URGENT_MS),
@@ -86,6 +99,22 @@ impl Manifests {
         };
 
         last.start.after_ms(period_ms).max(last.end + last.end.since(last.start) / 2)
+    }
+
+    /// Returns when the keeper stores a manifest although nothing has changed.
+    fn next_renewal(&self, metadata: &Metadata) -> Instant {
+        let renewal_ms = metadata.config().remote.renewal_ms();
+        let due = self.attempt.as_ref().map(|last| last.start.after_ms(renewal_ms));
+
+        due.unwrap_or_default().max(self.next_attempt(metadata, false))
+    }
+
+    /// Returns the signs of life that the take-over with this token has seen.
+    fn watch(&mut self, token: u64) -> &mut OwnerWatch {
+        if self.watch.0 != token {
+            self.watch = (token, OwnerWatch::default());
+        }
+        &mut self.watch.1
     }
 
     fn end_attempt(&mut self, now: Instant) {
@@ -136,13 +165,20 @@ impl Remote {
             && !self.manifests.has_looked(metadata);
         let look = needs_look.then(|| self.manifests.next_attempt(metadata, true));
 
-        let due = turn.into_iter().chain(look).min()?;
+        let mut due = turn.into_iter().chain(look).min()?;
+        if needs_look && self.manifests.may_be_clone {
+            let wait_ms = CLONE_RENEWALS * metadata.config().remote.renewal_ms();
+            due = due.max(self.began.after_ms(wait_ms));
+        }
         if now < due {
             return Some(due);
         }
 
-        let (job, work) = match store.read_only.and_then(|read_only| read_only.take_over) {
-            Some(request) => (Job::TakeOver(request.token), RemoteWork::TakeOver(request)),
+        let (job, work) = match store.ordered_take_over() {
+            Some(token) => {
+                let watched = self.manifests.watch(token).watched(now);
+                (Job::TakeOver(token), RemoteWork::TakeOver(token, watched))
+            }
             None => {
                 let is_for_manifest = turn.is_some_and(|at| at <= now);
                 (
@@ -191,7 +227,38 @@ impl Remote {
         }
     }
 
-    /// Handles a manifest or a take-over that has succeeded.
+    /// Handles an attempt to take the store over. An owner that is alive keeps it, and the order is
+    /// withdrawn: it must not take effect at some later outage of that owner.
+    pub(crate) fn take_over_tried(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        token: u64,
+        attempt: Attempt,
+    ) {
+        let sign = match attempt {
+            Attempt::TookOver(owner) => {
+                let generation = owner.generation;
+                return self.report(metadata, step, StoreChange::TookOver { token, generation });
+            }
+            Attempt::Saw(sign) => sign,
+        };
+
+        let watch = self.manifests.watch(token);
+        watch.note(sign, step.now.mono);
+
+        if watch.has_seen_life() {
+            step.warn("the remote storage is not taken over, because its owner is running");
+            let withdrawn = TakeOver { token, is_ordered: false };
+            return self.report(metadata, step, StoreChange::TakeOver(withdrawn));
+        }
+
+        self.manifests.has_failed = false;
+        self.manifests.end_attempt(step.now.mono);
+        self.problems.succeeded(step, Work::TakeOver);
+    }
+
+    /// Handles a manifest or a take-over that has ended.
     pub(crate) fn report(
         &mut self,
         metadata: &Metadata,
@@ -226,7 +293,7 @@ impl Remote {
         let stored_to = catalog.stored_position();
 
         let is_due = match catalog.store.read_only {
-            Some(read_only) => read_only.take_over.is_some(),
+            Some(_) => catalog.store.ordered_take_over().is_some(),
             None => {
                 stored_to < Some(self.manifests.changed_to)
                     || is_keeper && (!self.sweeps.is_fenced || hides_lateness(metadata, now.wall))
@@ -234,7 +301,9 @@ impl Remote {
         };
         if !is_due {
             self.manifests.due_since = None;
-            return None;
+
+            let renews = is_keeper && catalog.store.read_only.is_none();
+            return renews.then(|| self.manifests.next_renewal(metadata));
         }
 
         let is_first = stored_to.is_none() || catalog.store.read_only.is_some();
@@ -277,7 +346,8 @@ impl Remote {
         }
 
         let stored = Stored { id, by: metadata.me(), url: url.to_owned(), restore_point };
-        let manifest = head.seal(|start| image.encode_for_manifest(start));
+        let manifest =
+            head.seal(Some(lifetime_ms(metadata)), |start| image.encode_for_manifest(start));
 
         self.manifests.stage = Stage::Working;
         self.order(
@@ -287,6 +357,14 @@ impl Remote {
             RemoteWork::PutManifest(id, manifest),
         );
     }
+}
+
+/// Returns the time within which this cluster stores its next manifest, even if its keeper fails.
+fn lifetime_ms(metadata: &Metadata) -> i64 {
+    let config = metadata.config();
+    let failover_ms = if metadata.is_alone() { 0 } else { config.cluster.session_ms };
+
+    LIFETIME_RENEWALS * config.remote.renewal_ms() + LIFETIME_MS + failover_ms
 }
 
 /// Returns whether the copies are late, and a restore could not tell that from the newest manifest.

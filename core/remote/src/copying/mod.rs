@@ -4,6 +4,7 @@ pub(crate) mod checks;
 pub(crate) mod claim;
 pub(crate) mod completions;
 pub(crate) mod copy_progress;
+pub(crate) mod deleted_logs;
 pub(crate) mod leader;
 pub(crate) mod manifests;
 pub(crate) mod problems;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::config::remote::NOT_TAKEN_OVER;
 use quipu_base::text::counted;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::remote::remote_log::RemoteLog;
@@ -29,6 +30,7 @@ pub(crate) enum Work {
     Manifests,
     TakeOver,
     Sweeps,
+    Ends,
 }
 
 /// A place in an object: its partition, its name, and the position of a block or of the index.
@@ -79,8 +81,9 @@ impl Problems {
             Work::Checks => "objects cannot be checked, so their records stay on the disk",
             Work::Looks => "the remote storage cannot be used, so records stay on the disk",
             Work::Manifests => "the manifest cannot be stored, so a restore would lack new changes",
-            Work::TakeOver => "the remote storage cannot be taken over",
+            Work::TakeOver => NOT_TAKEN_OVER,
             Work::Sweeps => "expired objects cannot be deleted, or the store cannot be listed",
+            Work::Ends => "the ends of deleted logs cannot be uploaded, so they stay on the disk",
         };
         let text = format!("{meaning}: {error}");
 
@@ -229,9 +232,12 @@ impl Problems {
         self.failing.retain(|work, (at, _)| match work {
             Work::Uploads => is_uploading,
             Work::Sweeps => true,
-            Work::Downloads | Work::Checks | Work::Looks | Work::Manifests | Work::TakeOver => {
-                now < at.after_ms(REPORTED_MS)
-            }
+            Work::Downloads
+            | Work::Checks
+            | Work::Looks
+            | Work::Manifests
+            | Work::TakeOver
+            | Work::Ends => now < at.after_ms(REPORTED_MS),
         });
     }
 }

@@ -80,6 +80,7 @@ impl Proposals {
                 change,
                 StoreChange::Announce { .. }
                     | StoreChange::Stored(_)
+                    | StoreChange::TakeOver(_)
                     | StoreChange::TookOver { .. }
             )
         })

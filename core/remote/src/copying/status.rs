@@ -1,6 +1,6 @@
 //! The remote storage in the status of a broker.
 
-use quipu_base::config::remote::late_after_ms;
+use quipu_base::config::remote::{TAKING_OVER, late_after_ms};
 use quipu_base::health::problem::Problem;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::remote::store_state::{Cause, ReadOnly};
@@ -27,19 +27,17 @@ fn lateness(metadata: &Metadata, remote: &Remote, now: Now) -> Option<Problem> {
 }
 
 fn describe(read_only: ReadOnly) -> String {
-    let cause = match read_only.cause {
-        _ if read_only.take_over.is_some() => None,
-        Cause::TakingOver => None,
-        Cause::Copy => Some("runs on copies of its data directories"),
-        Cause::Behind => Some("is older than the newest manifest in its remote storage"),
+    let cause = match (read_only.take_over, read_only.cause) {
+        (Some(request), _) if request.is_ordered => return TAKING_OVER.into(),
+        (_, Cause::TakingOver) => "has recovered its quorum, or has found another owner running",
+        (_, Cause::Copy) => "runs on copies of its data directories",
+        (_, Cause::Behind) => "is older than the newest manifest in its remote storage",
     };
 
-    cause.map_or("this cluster is taking its remote storage over".into(), |cause| {
-        format!(
-            "this cluster {cause}, so it only reads the store, and new records stay on the disks. If \
-             no other cluster uses the store, run `quipu bucket take-over`"
-        )
-    })
+    format!(
+        "this cluster {cause}, so it only reads the store, and new records stay on the disks. If no \
+         other cluster uses the store, run `quipu bucket take-over`"
+    )
 }
 
 impl Remote {
@@ -68,6 +66,7 @@ impl Remote {
         all.chain(read_only.map(|report| Problem::RemoteReadOnly { report }))
             .chain(lateness(metadata, self, now))
             .chain(left_out.map(|report| Problem::RemoteLeftOut { report }))
+            .chain(self.deleted.reports(now.mono).map(|report| Problem::UndoIncomplete { report }))
             .collect()
     }
 }

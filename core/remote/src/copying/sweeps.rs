@@ -1,13 +1,15 @@
 //! When the keeper sweeps the store ([`crate::sweep`]), and what it does with the results.
 
+use quipu_base::text::counted;
 use quipu_metadata::Metadata;
+use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::remote::changes::RemoteProposal;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
 use quipu_protocol::ids::LeaderEpoch;
 use quipu_protocol::time::Instant;
 use quipu_step::interface::Effect;
 use quipu_step::step_context::StepContext;
-use quipu_step::sweep_order::{SweepOrder, Swept, WINDOW_PERIODS};
+use quipu_step::sweep_order::{Cleared, SweepOrder, Swept, WINDOW_PERIODS};
 use quipu_storage::remote::owner::Claim;
 
 use crate::copying::problems::Work;
@@ -59,9 +61,11 @@ impl Remote {
             seen: metadata.position().0,
             attempt: step.draw() as u32,
             examined: sweeps.examined.clone(),
+            cleared: sweeps.cleared,
         };
 
         sweeps.is_running = true;
+        sweeps.manifest = claim.manifest;
         sweeps.repack_at =
             now.after_ms(erasure_ms.min(config.period_ms().saturating_mul(WINDOW_PERIODS)));
         if order.erases {
@@ -71,12 +75,33 @@ impl Remote {
         None
     }
 
+    fn note_cleared(&mut self, metadata: &Metadata, step: &mut StepContext, swept: &Swept) {
+        let has_old_brokers =
+            !metadata.is_alone() && metadata.image().level() <= FeatureLevel::OLDEST;
+        let is_done = self.sweeps.manifest.map(Cleared::UpTo) == Some(swept.cleared);
+
+        self.sweeps.cleared = match is_done && !has_old_brokers {
+            true => Cleared::All,
+            false => self.sweeps.cleared.max(swept.cleared),
+        };
+
+        if swept.replaced_manifests > 0 {
+            step.warn(format!(
+                "{} in the remote storage had configs of single brokers or secrets, and were replaced. \
+                 Change the keys and passwords that were ever set with kafka-configs",
+                counted(swept.replaced_manifests, "manifest")
+            ));
+        }
+    }
+
     /// Handles the result of a sweep.
     pub fn swept(&mut self, metadata: &Metadata, step: &mut StepContext, swept: Swept) {
         let now = step.now.mono;
         self.has_work = true;
         self.sweeps.is_running = false;
         self.sweeps.is_fenced &= !swept.has_written && !swept.needs_manifest;
+
+        self.note_cleared(metadata, step, &swept);
 
         self.counts.deletes += u64::from(swept.deleted > 0);
         self.counts.delete_errors += u64::from(swept.deleted > 0 && swept.error.is_some());

@@ -156,6 +156,10 @@ impl Remote {
             }
         }
 
+        let claim = claim::of(metadata).filter(|_| self.manifests.allow_writing(metadata));
+        let deleted_at = self.deleted.settle(metadata, replicas, step, claim);
+        self.upkeep_at = self.upkeep_at.into_iter().chain(deleted_at).min();
+
         let lacks_owner = metadata.config().remote.has_store
             && metadata.image().remote().owner.is_none()
             && self.proposals.retry_at.is_none();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_metadata::cluster::remote::catalog::RemoteCatalog;
 use quipu_metadata::cluster::remote::lacks::Lack;
 use quipu_metadata::cluster::remote::remote_log::RemoteLog;
-use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::ids::{LogId, Offset, TopicId};
 use quipu_storage::remote::keys::{ManifestId, Named, Owner};
 use quipu_storage::remote::segment::{SegmentName, SharedId};
 use quipu_storage::remote::store::{ObjectStore, RemoteResult};
@@ -23,6 +23,8 @@ pub(crate) struct Listing {
     pub(crate) unnamed: BTreeMap<LogId, Vec<SegmentName>>,
     /// The shared objects of which it names no segment, the oldest first.
     pub(crate) unnamed_shared: BTreeSet<SharedId>,
+    /// The objects with the ends of deleted logs, each with its topic and its generation.
+    pub(crate) ends: Vec<(TopicId, u32, Named)>,
     /// The shared objects of which it names only some segments.
     partly_named_shared: BTreeSet<SharedId>,
     /// The records that it names or has skipped, and that the store lacks.
@@ -57,6 +59,10 @@ impl Listing {
                 present.ends.entry(log).or_default().push(name.end)
             }
             Named::Segment(log, name) => listing.unnamed.entry(log).or_default().push(name),
+            Named::EndSegment(log, name) => {
+                listing.ends.push((log.topic, name.id.generation, named))
+            }
+            Named::EndNote(log, id) => listing.ends.push((log.topic, id.generation, named)),
             Named::Shared(id) => match catalog.store.shared.all().get(&id) {
                 Some(object) => {
                     present.shared.insert(id);

@@ -1,9 +1,11 @@
-//! The manifests in a store.
+//! The manifests in a store, and the notes that continue them after the deletion of a topic.
+
+use std::collections::BTreeMap;
 
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::remote::changes::Fate;
-use quipu_protocol::ids::{LogId, Offset};
-use quipu_storage::remote::keys::{ManifestId, Named, Owner};
+use quipu_protocol::ids::{LogId, Offset, TopicId};
+use quipu_storage::remote::keys::{EndId, ManifestId, Named, Owner};
 use quipu_storage::remote::manifest::{Manifest, ManifestHead};
 use quipu_storage::remote::segment::SegmentName;
 use quipu_storage::remote::store::{ObjectStore, RemoteError, RemoteResult};
@@ -26,7 +28,7 @@ impl ReadManifest {
         id: ManifestId,
     ) -> RemoteResult<ReadManifest> {
         let key = owner.manifest_key(id);
-        let Manifest { head, snapshot } = Manifest::decode(&key, &store.get(&key, None)?)?;
+        let Manifest { head, snapshot, .. } = Manifest::decode(&key, &store.get(&key, None)?)?;
         let image =
             MetadataImage::decode(&snapshot).map_err(|why| RemoteError::damaged(&key, why))?;
 
@@ -53,6 +55,24 @@ pub(crate) fn list(store: &dyn ObjectStore, owner: Owner) -> RemoteResult<Vec<Ma
         }
     })?;
     Ok(ids)
+}
+
+/// Lists the notes on the ends of a deleted topic that continue a manifest of this generation.
+pub(crate) fn end_notes(
+    store: &dyn ObjectStore,
+    owner: Owner,
+    generation: u32,
+    topic: TopicId,
+) -> RemoteResult<BTreeMap<LogId, Vec<EndId>>> {
+    let mut notes: BTreeMap<LogId, Vec<EndId>> = BTreeMap::new();
+
+    for_each_key(store, owner, &owner.ends(topic), PAGE_KEYS, |named| match named {
+        Named::EndNote(log, id) if id.generation == generation => {
+            notes.entry(log).or_default().push(id)
+        }
+        _ => {}
+    })?;
+    Ok(notes)
 }
 
 /// Lists a directory, and returns the number of its pages. Keys that no cluster writes are left out.

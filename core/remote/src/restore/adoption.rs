@@ -13,8 +13,9 @@ use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::remote::catalog::RemoteRecord;
 use quipu_metadata::cluster::remote::lacks::Lack;
 use quipu_metadata::cluster::remote::remote_log::{Purpose, RemoteChange, RemoteLog};
-use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::ids::{BrokerId, LogId, Offset, TopicId};
 use quipu_protocol::time::Timestamp;
+use quipu_storage::remote::ends::EndNote;
 use quipu_storage::remote::keys::Owner;
 use quipu_storage::remote::object::RemoteObject;
 use quipu_storage::remote::segment::{SegmentName, SharedId};
@@ -23,8 +24,9 @@ use quipu_storage::remote::upload::Uploaded;
 
 use crate::inventory::candidates::{Candidates, usable_below};
 use crate::inventory::listing::Listing;
-use crate::inventory::manifests::{PAGE_KEYS, ReadManifest};
+use crate::inventory::manifests::{PAGE_KEYS, ReadManifest, end_notes};
 use crate::restore::choice::{Choice, Deletion};
+use crate::restore::options::RestoreOptions;
 use crate::restore::overlap::{uncovered, with_uncovered};
 
 /// The shared objects from before a manifest that are read, since their uploads may have been slow.
@@ -59,6 +61,8 @@ pub(super) struct Adopted {
     pub(super) unreadable: Vec<RemoteError>,
     /// The records that the store lacked, some of which other objects may have had.
     pub(super) lacks: BTreeMap<LogId, Vec<Lack>>,
+    /// The logs of deleted topics that have all records up to the deletion.
+    pub(super) whole_ends: BTreeSet<LogId>,
 }
 
 impl<'a> Adoption<'a> {
@@ -66,13 +70,13 @@ impl<'a> Adoption<'a> {
         store: &'a dyn ObjectStore,
         owner: Owner,
         choice: &'a Choice,
-        now: Timestamp,
+        options: &RestoreOptions,
     ) -> RemoteResult<Adopted> {
         let manifest = &choice.manifest;
         let mut adoption = Adoption {
             store,
             owner,
-            now,
+            now: options.now,
             config: manifest.image.restored_config(),
             listing: Listing::compare(
                 store,
@@ -109,8 +113,74 @@ impl<'a> Adoption<'a> {
             adoption.add_listed(successor.position(), None, false)?;
         }
 
+        let mut whole_ends = BTreeSet::new();
+        for (topic, is_last) in &choice.deleted_topics {
+            let is_wanted =
+                manifest.image.topic_by_id(*topic).is_some_and(|it| options.wants(&it.name));
+
+            // A restore to an earlier manifest leaves the later records out on purpose.
+            if is_wanted && (*is_last || options.until.is_some()) {
+                whole_ends.extend(adoption.add_ends(
+                    manifest.id.generation,
+                    *topic,
+                    *is_last,
+                    options,
+                )?);
+            }
+        }
+
         let Adoption { image, unnamed_topics, unreadable, listing, .. } = adoption;
-        Ok(Adopted { image, unnamed_topics, unreadable, lacks: listing.lacks })
+        Ok(Adopted { image, unnamed_topics, unreadable, lacks: listing.lacks, whole_ends })
+    }
+
+    /// Adds what the replicas of a topic have uploaded after its deletion. Unless the manifest `is_last`
+    /// with that topic, the logs may end too early for that. Returns the logs that are whole.
+    fn add_ends(
+        &mut self,
+        generation: u32,
+        topic: TopicId,
+        is_last: bool,
+        options: &RestoreOptions,
+    ) -> RemoteResult<Vec<LogId>> {
+        let mut whole = Vec::new();
+
+        for (log, ids) in end_notes(self.store, self.owner, generation, topic)? {
+            let Some(best) = ids.iter().max() else { continue };
+            let note = match EndNote::get(self.store, &self.owner.end_key(log, *best)) {
+                Err(error) if error.is_of_object() => {
+                    self.unreadable.push(error);
+                    continue;
+                }
+                note => note?,
+            };
+
+            let from = note.segments.first().map_or(note.start, |first| first.id.base);
+            if is_last {
+                self.make_partition(log);
+            } else if self.image.remote().log(log).is_none_or(|remote| remote.end < from) {
+                continue;
+            }
+
+            if self.begin(log, from) {
+                self.add_end(log, note, options.until.is_none());
+                whole.extend(ids.iter().any(|id| id.is_whole).then_some(log));
+            }
+        }
+        Ok(whole)
+    }
+
+    /// Adds the segments of a note, and perhaps deletes the records that the topic had no longer.
+    fn add_end(&mut self, log: LogId, note: EndNote, takes_start: bool) {
+        for segment in note.segments {
+            if self.image.remote().log(log).is_some_and(|remote| segment.end > remote.end) {
+                let found = Uploaded { segment, last_epoch: None, part: None };
+                add_later(&mut self.image, log, found, None);
+            }
+        }
+
+        if takes_start && self.image.remote().tier(log).is_none() {
+            change(&mut self.image, log, RemoteChange::RaiseStart(note.start, self.now));
+        }
     }
 
     /// Older objects of a compacted log would bring deleted keys back.

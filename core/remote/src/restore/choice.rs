@@ -1,8 +1,8 @@
 //! The choice of the manifest that a restore begins with.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_metadata::cluster::image::MetadataImage;
+use quipu_metadata::cluster::image::{MetadataImage, Topic};
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::remote::catalog::{RemoteCatalog, RemoteRecord};
 use quipu_protocol::ids::{Offset, TopicId};
@@ -13,6 +13,7 @@ use quipu_storage::remote::store::{ObjectStore, RemoteError};
 use crate::inventory::manifests;
 use crate::inventory::manifests::ReadManifest;
 use crate::restore::error::RestoreError;
+use crate::restore::namesakes::{self, Namesake};
 use crate::restore::options::RestoreOptions;
 
 /// How often the manifests are listed, if each newest one is deleted before it is read.
@@ -31,6 +32,8 @@ pub(super) struct Choice {
     pub(super) successor: Option<ReadManifest>,
     /// The deletion of a topic that has followed it, unless the restore goes by the time.
     pub(super) deletion: Option<Deletion>,
+    /// Those of its topics that have been deleted since, each with whether it is their last manifest.
+    pub(super) deleted_topics: BTreeMap<TopicId, bool>,
     /// Whether it is the newest one.
     pub(super) is_newest: bool,
     /// Whether the store has one at all. Otherwise an empty one stands for it.
@@ -100,8 +103,34 @@ pub(super) fn choose(
     let is_newest = manifest.id == newest_id;
     let deletion = Deletion::after(&manifest, &newest_catalog)
         .filter(|_| later.is_empty() && options.manifest.is_none());
+    let deleted_topics = deleted_topics(&manifest, next, &newest_catalog);
     let damaged = manifests.damaged;
-    Ok(Choice { manifest, next, later, successor, deletion, is_newest, exists, damaged })
+    Ok(Choice {
+        manifest,
+        next,
+        later,
+        successor,
+        deletion,
+        deleted_topics,
+        is_newest,
+        exists,
+        damaged,
+    })
+}
+
+fn deleted_topics(
+    manifest: &ReadManifest,
+    next: Option<ManifestId>,
+    newest: &RemoteCatalog,
+) -> BTreeMap<TopicId, bool> {
+    let next_knows = next.and_then(|id| id.stamp).map(|stamp| stamp.deletions);
+    let of_topic = |topic: &Topic| {
+        let deletion = newest.deletion_of(topic.id)?;
+        Some((topic.id, next_knows.is_none_or(|known| known >= deletion)))
+    };
+
+    let is_own = !newest.is_left_out(manifest.id);
+    manifest.image.topics().filter(|_| is_own).filter_map(of_topic).collect()
 }
 
 impl Deletion {
@@ -170,8 +199,11 @@ impl Manifests<'_> {
         options: &RestoreOptions,
     ) -> Result<Option<ReadManifest>, RestoreError> {
         if let Some(name) = &options.before_deleting {
-            let found = self.before_deleting(ids, newest, name)?;
-            return found.map(Some).ok_or_else(|| RestoreError::NoDeletedTopic(name.clone()));
+            let mut found = self.deleted(ids, newest, &BTreeSet::from([name.clone()]))?;
+            let meant = namesakes::meant(name, found.remove(name).unwrap_or_default(), options)?;
+            let manifest = self.first_intact(meant.iter().map(|it| &it.manifest))?;
+
+            return manifest.map(Some).ok_or_else(|| RestoreError::NoDeletedTopic(name.clone()));
         }
 
         let is_earlier = |id: &&ManifestId| {
@@ -191,35 +223,50 @@ impl Manifests<'_> {
             return Ok(self.first_intact(later.filter(|_| is_last))?.or(Some(of_that_time)));
         }
 
-        match options.topics.iter().find(|name| newest.image.topic(name).is_none()) {
-            Some(name) => self.before_deleting(ids, newest, name),
-            None => Ok(None),
+        let mut found = self.deleted(ids, newest, &options.topics)?;
+        let mut earliest = newest.id;
+        for name in &options.topics {
+            let mut all = found.remove(name).unwrap_or_default();
+            all.extend(newest.image.topic(name).map(|it| Namesake::of(newest, it, false)));
+
+            let meant = namesakes::meant(name, all, options)?;
+            earliest = meant.map_or(earliest, |it| it.manifest.min(earliest));
         }
+        self.first_intact([earliest].iter().filter(|id| **id != newest.id))
     }
 
-    /// Returns the newest manifest with a topic of this name that has been deleted since. The keys show
-    /// after which ones any topic was.
-    fn before_deleting(
+    /// Returns the topics of these names that have been deleted, the latest first. The keys show after
+    /// which manifests any topic was.
+    fn deleted(
         &mut self,
         ids: &[ManifestId],
         newest: &ReadManifest,
-        name: &str,
-    ) -> Result<Option<ReadManifest>, RestoreError> {
+        names: &BTreeSet<String>,
+    ) -> Result<BTreeMap<String, Vec<Namesake>>, RestoreError> {
         let deletions = |id: &ManifestId| id.stamp.map(|stamp| stamp.deletions);
         let runs = ids.chunk_by(|id, next| id.stamp.is_some() && deletions(id) == deletions(next));
+        let mut found: BTreeMap<String, Vec<Namesake>> = BTreeMap::new();
 
-        for run in runs.rev().skip(1) {
+        for run in runs.rev().skip(1).filter(|_| !names.is_empty()) {
+            let damaged = self.damaged.len();
             let Some(manifest) = self.first_intact(run.iter().rev())? else { continue };
+            let mut is_needed = false;
 
-            if manifest
-                .image
-                .topic(name)
-                .is_some_and(|it| newest.image.topic_by_id(it.id).is_none())
-            {
-                return Ok(Some(manifest));
+            for topic in names.iter().filter_map(|name| manifest.image.topic(name)) {
+                let known = found.entry(topic.name.clone()).or_default();
+
+                if newest.image.topic_by_id(topic.id).is_none()
+                    && known.iter().all(|it| it.id != topic.id)
+                {
+                    known.push(Namesake::of(&manifest, topic, true));
+                    is_needed = true;
+                }
+            }
+            if !is_needed {
+                self.damaged.truncate(damaged);
             }
         }
-        Ok(None)
+        Ok(found)
     }
 
     fn first_intact<'a>(

@@ -13,7 +13,7 @@ use quipu_base::config::TopicConfig;
 use quipu_base::config::remote::{CLOCK_ERROR_MS, checked_since, late_after_ms};
 use quipu_metadata::cluster::remote::catalog::RemoteCatalog;
 use quipu_metadata::cluster::remote::remote_log::RemoteLog;
-use quipu_protocol::ids::{LogId, Offset, ProducerId};
+use quipu_protocol::ids::{LogId, Offset, ProducerId, TopicId};
 use quipu_protocol::time::Timestamp;
 use quipu_storage::remote::object::{Commit, RemoteObject};
 use quipu_storage::remote::store::{ObjectRange, RemoteError};
@@ -72,24 +72,29 @@ struct Tail {
 }
 
 /// Returns the end of each copied log, and the number of committed transactions that it leaves out.
-/// `named` is the catalog of the manifest, without the objects that came after it.
+/// `named` is the catalog of the manifest, without the objects that came after it. If `only` some
+/// topics are restored, the others neither get an end nor take transactions from them.
 pub(super) fn decide(
     source: &mut Source<'_>,
     named: &RemoteCatalog,
     until: Option<Timestamp>,
+    only: Option<&BTreeSet<TopicId>>,
 ) -> Result<(BTreeMap<LogId, Cut>, usize), RestoreError> {
+    let is_other = |log: &LogId| only.is_some_and(|topics| !topics.contains(&log.topic));
     let head = source.manifest.head;
     let newest = until.map_or(head.written_at, |until| until.min(head.written_at));
     let since = checked_since(newest, head.interval_ms);
 
     let logs: Vec<LogId> = source.manifest.image.remote().logs().keys().copied().collect();
     let mut tails = BTreeMap::new();
-    for log in logs {
+    for log in logs.into_iter().filter(|log| !is_other(log)) {
         tails.insert(log, read_tail(source, log, since, until)?);
     }
 
     let times = Times { since, copied_before: copied_before(source, until) };
-    let left_out = cut_partial_transactions(&mut tails, times, &uncopied(source, named));
+    let uncopied = uncopied(source, named);
+    let is_absent = |log, found: &[FoundMarker]| is_other(&log) || uncopied(log, found);
+    let left_out = cut_partial_transactions(&mut tails, times, &is_absent);
     Ok((tails.into_iter().map(|(log, tail)| (log, tail.cut)).collect(), left_out))
 }
 

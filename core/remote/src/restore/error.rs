@@ -1,6 +1,6 @@
 //! The reasons why a restore fails.
 
-use quipu_protocol::ids::Offset;
+use quipu_protocol::ids::{Offset, TopicId};
 use quipu_protocol::quoted::quoted;
 use quipu_storage::remote::store::RemoteError;
 
@@ -36,12 +36,40 @@ pub enum RestoreError {
         quoted(.0)
     )]
     NoDeletedTopic(String),
+    /// Several topics have had a name.
+    #[error(
+        "several topics have had the name {}: {}. Choose one with --topic-id",
+        quoted(.name), .topics.join("; ")
+    )]
+    SeveralTopics {
+        /// That name.
+        name: String,
+        /// Their descriptions.
+        topics: Vec<String>,
+    },
+    /// No topic of the names that were asked for has this id.
+    #[error(
+        "no manifest has a topic of that name with the id {0}; leave --topic-id out to see the ids"
+    )]
+    NoSuchTopicId(TopicId),
+    /// The prefix does not belong to this restore.
+    #[error("another cluster has just taken the prefix over; use it, or try again")]
+    NotTakenOver,
+    /// A take-over has found the owner alive.
+    #[error(
+        "the cluster that owns the prefix is running: it keeps storing manifests. To rehearse a \
+         restore, leave --take-over out. To replace that cluster, stop it first"
+    )]
+    OwnerIsAlive,
     /// The interrupted restore was of another store, or that has been taken over since.
     #[error("the restore in this directory was begun from another store, or from an earlier owner")]
     OtherStore,
     /// The store has failed, or no manifest can be read.
     #[error(transparent)]
     Remote(#[from] RemoteError),
+    /// The records of a deleted topic cannot be handed on.
+    #[error("the records cannot be copied: {0}")]
+    Records(String),
     /// The data directory cannot be written.
     #[error("the data directory cannot be written: {0}")]
     Disk(String),

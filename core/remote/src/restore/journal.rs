@@ -17,7 +17,7 @@ use crate::restore::report::{LostRange, RestoreReport};
 use crate::restore::target::Target;
 
 /// The version of an entry. A restore goes on only with the release that has begun it.
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 /// One entry.
 #[derive(Serialize, Deserialize)]
@@ -43,6 +43,7 @@ pub(super) struct Plan {
     pub(super) is_newest: bool,
     pub(super) lacks: BTreeMap<LogId, Vec<Lack>>,
     pub(super) cuts: BTreeMap<LogId, Cut>,
+    pub(super) reach_deletion: BTreeMap<LogId, bool>,
     pub(super) report: RestoreReport,
 }
 

@@ -12,14 +12,17 @@ pub mod journal;
 mod log_copy;
 mod log_writer;
 mod lost_markers;
+mod namesakes;
 mod options;
 mod overlap;
 pub mod report;
 mod source;
+pub mod take_over;
 pub mod target;
+pub mod undelete;
 mod until;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_base::config::TopicConfig;
 use quipu_base::config::remote::compaction_lag_ms;
@@ -27,14 +30,15 @@ use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_metadata::cluster::image::{MetadataImage, Topic};
 use quipu_metadata::cluster::remote::remote_log::{Purpose, RemoteLog};
 use quipu_metadata::quorum::ElectionState;
-use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::ids::{LogId, Offset, TopicId};
 use quipu_storage::ops::{RecoveredLog, StoreOp};
 use quipu_storage::remote::keys::ManifestId;
-use quipu_storage::remote::owner::{self, TakeOver};
+use quipu_storage::remote::owner;
+use quipu_storage::remote::segment::AFTER_DELETION;
 use quipu_storage::remote::store::{ObjectStore, RemoteError};
 
 use crate::inventory::manifests::ReadManifest;
-use crate::restore::adoption::Adoption;
+use crate::restore::adoption::{Adopted, Adoption};
 use crate::restore::choice::Choice;
 use crate::restore::cuts::Cut;
 use crate::restore::error::RestoreError;
@@ -52,6 +56,8 @@ pub struct Restore<'a> {
     options: RestoreOptions,
     source: Source<'a>,
     cuts: BTreeMap<LogId, Cut>,
+    /// The logs of deleted topics that should have all records up to the deletion, and whether they do.
+    reach_deletion: BTreeMap<LogId, bool>,
     report: RestoreReport,
     /// What an interrupted restore has left, if this one continues it.
     begun: Option<Begun>,
@@ -64,8 +70,9 @@ struct Begun {
 }
 
 impl<'a> Restore<'a> {
-    /// Reads the manifest, the listing and the indexes of the newest objects. A take-over fences the old
-    /// cluster here; nothing else writes to the store.
+    /// Reads the manifest, the listing and the indexes of the newest objects. It only reads the store.
+    /// If the options take it over, a [`take_over`] must have fenced the old cluster, which may
+    /// otherwise delete the objects of any manifest.
     ///
     /// # Errors
     /// The prefix has nothing that fits the options, or the store has failed.
@@ -73,28 +80,24 @@ impl<'a> Restore<'a> {
         store: &'a dyn ObjectStore,
         options: RestoreOptions,
     ) -> Result<Restore<'a>, RestoreError> {
-        let mut owner = owner::current(store)?.ok_or(RestoreError::NoCluster)?;
-        let mut choice = choice::choose(store, owner, &options)?;
-
-        // The old cluster may delete objects of any manifest but the newest one before the fence.
-        if options.takes_over {
-            let request = TakeOver { token: options.token, is_forced: false };
-            owner = owner::take_over(store, owner, request)?;
-            choice = choice::choose(store, owner, &options)?;
+        let (owner, token) = owner::current_with_token(store)?.ok_or(RestoreError::NoCluster)?;
+        if options.takes_over && token != Some(options.token) {
+            return Err(RestoreError::NotTakenOver);
         }
 
-        let adopted = Adoption::run(store, owner, &choice, options.now)?;
+        let mut choice = choice::choose(store, owner, &options)?;
+        let adopted = Adoption::run(store, owner, &choice, &options)?;
         if !choice.exists && adopted.unnamed_topics.is_empty() {
             return Err(choice.damaged.pop().map_or(RestoreError::NoManifest, Into::into));
         }
-        if let Some(name) = options.topics.iter().find(|name| adopted.image.topic(name).is_none()) {
-            return Err(RestoreError::NoSuchTopic(name.clone()));
-        }
+        options.check_topics(&adopted.image)?;
 
         let newest = choice.later.last().unwrap_or(&choice.manifest).head.written_at;
         let wanted = options.until.unwrap_or(newest).min(newest);
 
         let mut report = first_report(&choice);
+        let reach_deletion = reach_deletion(&choice, &adopted, &options);
+        let only = only_deleted(&choice, &adopted.image, &options);
         let ReadManifest { id, head, image: named } = choice.manifest;
         let mut source = Source {
             store,
@@ -107,20 +110,21 @@ impl<'a> Restore<'a> {
         };
         let cuts;
         (cuts, report.partial_transactions) =
-            cuts::decide(&mut source, named.remote(), options.until)?;
+            cuts::decide(&mut source, named.remote(), options.until, only.as_ref())?;
 
         let is_restored = |log: &LogId| {
             let topic = source.manifest.image.topic_by_id(log.topic);
-            topic.is_some_and(|topic| is_wanted(&options, &topic.name))
+            topic.is_some_and(|topic| options.wants(&topic.name))
         };
         let restored = cuts.iter().filter(|(log, _)| is_restored(log));
         let whole_until = restored.filter_map(|(_, cut)| cut.left_out_since).fold(wanted, Ord::min);
         report.lower_restore_point(whole_until, wanted);
+        report.is_late &= only.is_none() || reach_deletion.is_empty();
 
         report.unreadable_later = adopted.unreadable;
         report.unnamed_topics = adopted.unnamed_topics;
-        report.unnamed_topics.retain(|name| is_wanted(&options, name));
-        Ok(Restore { options, source, cuts, report, begun: None })
+        report.unnamed_topics.retain(|name| options.wants(name));
+        Ok(Restore { options, source, cuts, reach_deletion, report, begun: None })
     }
 
     /// Goes on with an interrupted restore, whose directory has these logs.
@@ -132,7 +136,18 @@ impl<'a> Restore<'a> {
         journal: Journal,
         found: Vec<RecoveredLog>,
     ) -> Result<Restore<'a>, RestoreError> {
-        let Plan { options, owner, id, head, image, is_newest, lacks, cuts, report } = journal.plan;
+        let Plan {
+            options,
+            owner,
+            id,
+            head,
+            image,
+            is_newest,
+            lacks,
+            cuts,
+            reach_deletion,
+            report,
+        } = journal.plan;
         let current = owner::current(store)?.ok_or(RestoreError::NoCluster)?;
         if current.id != owner.id || options.takes_over && current != owner {
             return Err(RestoreError::OtherStore);
@@ -149,7 +164,7 @@ impl<'a> Restore<'a> {
 
         let logs = found.into_iter().map(|found| (found.log, found)).collect();
         let begun = Some(Begun { notes: journal.notes, logs });
-        Ok(Restore { options, source, cuts, report, begun })
+        Ok(Restore { options, source, cuts, reach_deletion, report, begun })
     }
 
     /// Returns about how many bytes will be downloaded.
@@ -157,8 +172,7 @@ impl<'a> Restore<'a> {
         let image = &self.source.manifest.image;
         let of_log = |(log, cut): (&LogId, &Cut)| {
             let topic = image.topic_by_id(log.topic)?;
-            let remote =
-                image.remote().log(*log).filter(|_| is_wanted(&self.options, &topic.name))?;
+            let remote = image.remote().log(*log).filter(|_| self.options.wants(&topic.name))?;
             let written = self.begun.as_ref().and_then(|begun| begun.logs.get(log));
             let from = self.local_start(remote, cut).max(written.map_or(Offset(0), |it| it.end));
 
@@ -187,7 +201,7 @@ impl<'a> Restore<'a> {
         let mut begun = self.begun.take().unwrap_or_default();
         let old = self.source.manifest.image.clone();
         let mut topics: Vec<&Topic> = old.restored_topics().collect();
-        topics.retain(|topic| is_wanted(&self.options, &topic.name));
+        topics.retain(|topic| self.options.wants(&topic.name));
 
         let mut common_ends = Vec::new();
         for topic in &topics {
@@ -222,6 +236,18 @@ impl<'a> Restore<'a> {
         Ok(self.report)
     }
 
+    /// Returns a restore that writes the same from its beginning.
+    fn repeated(&self) -> Restore<'a> {
+        Restore {
+            options: self.options.clone(),
+            source: self.source.clone(),
+            cuts: self.cuts.clone(),
+            reach_deletion: self.reach_deletion.clone(),
+            report: self.report.clone(),
+            begun: None,
+        }
+    }
+
     fn to_plan(&self) -> Plan {
         let Source { owner, manifest, lacks, is_newest, .. } = &self.source;
 
@@ -234,6 +260,7 @@ impl<'a> Restore<'a> {
             is_newest: *is_newest,
             lacks: lacks.clone(),
             cuts: self.cuts.clone(),
+            reach_deletion: self.reach_deletion.clone(),
             report: self.report.clone(),
         }
     }
@@ -248,10 +275,14 @@ impl<'a> Restore<'a> {
         progress: &mut dyn FnMut(u64),
     ) -> Result<Offset, RestoreError> {
         let config = TopicConfig::resolve(&self.source.config, &topic.configs);
+        let is_cut = self.cuts.get(&log).is_some_and(|cut| cut.left_out_since.is_some());
+        let reaches_deletion = self.reach_deletion.get(&log).map(|is_whole| *is_whole && !is_cut);
+        let lacks_copies = self.report.interval_ms == 0 && reaches_deletion != Some(true);
         let mut restored = RestoredPartition {
             topic: topic.name.clone(),
             partition: log.partition,
-            is_uncopied: config.tiering.is_copy_disabled || self.report.interval_ms == 0,
+            is_uncopied: config.tiering.is_copy_disabled || lacks_copies,
+            reaches_deletion,
             ..RestoredPartition::default()
         };
 
@@ -280,7 +311,7 @@ impl<'a> Restore<'a> {
         restored.is_expired = self.is_expired(&config, &remote, &cut);
         self.report.partitions.push(restored);
 
-        Ok(ending.aborted.into_iter().fold(cut.end, Offset::min))
+        Ok(ending.aborted.into_iter().fold(cut.end.min(listed_end(&remote)), Offset::min))
     }
 
     /// Returns whether a start might delete the records for which an earlier state is restored: they are
@@ -339,7 +370,7 @@ impl<'a> Restore<'a> {
     fn local_start(&self, remote: &RemoteLog, cut: &Cut) -> Offset {
         match remote.purpose {
             Purpose::Tier if self.options.takes_over => {
-                remote.restored_to(cut.settled_below).end.max(remote.start)
+                remote.restored_to(cut.settled_below.min(listed_end(remote))).end.max(remote.start)
             }
             Purpose::Tier | Purpose::Copy => remote.start,
         }
@@ -357,8 +388,46 @@ impl Ends for Restore<'_> {
     }
 }
 
-fn is_wanted(options: &RestoreOptions, topic: &str) -> bool {
-    options.topics.is_empty() || options.topics.contains(topic)
+/// Returns the offset from which a log has segments that no catalog may name.
+fn listed_end(remote: &RemoteLog) -> Offset {
+    let first = remote.segments.after(remote.start).find(|it| it.id.seen == AFTER_DELETION);
+
+    first.map_or(remote.end, |first| first.id.base)
+}
+
+/// Returns the logs that are asked for as they were at the deletion of their topic, each with whether
+/// the store has their ends.
+fn reach_deletion(
+    choice: &Choice,
+    adopted: &Adopted,
+    options: &RestoreOptions,
+) -> BTreeMap<LogId, bool> {
+    let is_by_name = options.until.is_none() && options.manifest.is_none();
+    let mut logs = BTreeMap::new();
+
+    for (id, is_last) in &choice.deleted_topics {
+        let Some(topic) = adopted.image.topic_by_id(*id) else { continue };
+
+        if *is_last || is_by_name && options.topics.contains(&topic.name) {
+            let all =
+                (0..topic.partitions.len() as i32).map(|partition| LogId { topic: *id, partition });
+            logs.extend(all.map(|log| (log, adopted.whole_ends.contains(&log))));
+        }
+    }
+    logs
+}
+
+/// Returns the topics that are asked for, if all of them are deleted ones. They reach further than the
+/// copies of the other topics.
+fn only_deleted(
+    choice: &Choice,
+    image: &MetadataImage,
+    options: &RestoreOptions,
+) -> Option<BTreeSet<TopicId>> {
+    let ids: BTreeSet<TopicId> =
+        options.topics.iter().filter_map(|name| Some(image.topic(name)?.id)).collect();
+
+    (!ids.is_empty() && ids.iter().all(|id| choice.deleted_topics.contains_key(id))).then_some(ids)
 }
 
 /// Returns what the report says of the manifest.
@@ -376,7 +445,6 @@ fn first_report(choice: &Choice) -> RestoreReport {
         changed_until: next
             .filter(|it| it.image.differs_in_rules(image))
             .map(|it| it.head.written_at),
-        precedes_deletion: choice.deletion.is_some(),
         defaults: image.has_settings().then(|| image.defaults_in_effect()),
         brokers: image.former_size(),
         damaged_manifests: choice.damaged.clone(),

@@ -20,8 +20,6 @@ pub struct RestoreReport {
     pub interval_ms: i64,
     /// The restore point: the time until which all records were copied, if the cluster made copies.
     pub restore_point: Option<Timestamp>,
-    /// Whether a topic was deleted after the manifest. Its records since the restore point were not copied.
-    pub precedes_deletion: bool,
     /// Whether retention and compaction are paused, since they might delete what was asked for.
     pub pauses_cleanup: bool,
     /// The old brokers' authorizer and listeners, if they have protected anything. They are not restored.
@@ -71,6 +69,8 @@ pub struct RestoredPartition {
     pub lost: Vec<LostRange>,
     /// Whether the configs had the cluster copy none of its records, or only the older ones.
     pub is_uncopied: bool,
+    /// If its topic was deleted: whether it has all records up to the deletion.
+    pub reaches_deletion: Option<bool>,
     /// Whether its retention is over for restored records: for all of them, or after going back, for any.
     pub is_expired: bool,
 }
@@ -105,5 +105,6 @@ impl RestoreReport {
             && self.unnamed_topics.is_empty()
             && self.unreadable_later.is_empty()
             && self.partitions.iter().all(|it| !it.is_uncopied && it.lacked_transactions == 0)
+            && self.partitions.iter().all(|it| it.reaches_deletion != Some(false))
     }
 }

@@ -21,6 +21,7 @@ use crate::restore::choice;
 use crate::restore::error::RestoreError;
 
 /// A prefix with the manifest that is restored.
+#[derive(Clone)]
 pub(super) struct Source<'a> {
     pub(super) store: &'a dyn ObjectStore,
     pub(super) owner: Owner,

@@ -55,6 +55,7 @@ pub(super) fn delete(
     let judge = Judge { store, order, listing, newest, horizon };
     let mut garbage = judge.single_objects(findings);
     garbage.extend(judge.shared_objects(findings)?);
+    garbage.extend(judge.ends());
 
     // No manifest is left that names a deleted object.
     let manifests = history.unneeded(place).into_iter().filter(|_| knows_ages);
@@ -96,6 +97,20 @@ impl Judge<'_> {
             }
         }
         garbage
+    }
+
+    /// The end of a log goes with the rest of its topic, or with the history that has deleted that.
+    fn ends(&self) -> impl Iterator<Item = Named> + '_ {
+        self.listing.ends.iter().filter_map(|(topic, generation, named)| {
+            let is_past = |manifest: &ReadManifest| {
+                let catalog = manifest.image.remote();
+
+                catalog.deletion_of(*topic).is_some()
+                    || *generation < manifest.id.generation && catalog.store.forks.is_empty()
+            };
+
+            (is_past(self.newest) && self.horizon.is_some_and(is_past)).then_some(*named)
+        })
     }
 
     /// Reads the table of an object when it may be garbage, and once to learn whether it is left out.

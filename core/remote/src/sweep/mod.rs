@@ -1,7 +1,7 @@
 //! A sweep: the upkeep of a whole store, by its newest manifest.
 //!
 //! It compares the listing with the manifest in both directions, finds records that the catalog has
-//! lost, repacks shared objects, and deletes garbage. It reads nothing but the store, so it runs beside
+//! lost, repacks shared objects, deletes garbage, and takes secrets out of old manifests. It reads nothing but the store, so it runs beside
 //! the machine. Its new objects count only once the controller has accepted them.
 //!
 //! Only a sweep deletes objects, and it goes by the manifests alone. So every object that a
@@ -12,6 +12,7 @@ mod new_objects;
 mod old_manifests;
 mod repack;
 mod salvage;
+mod secrets;
 
 use quipu_metadata::cluster::remote::lacks::Lack;
 use quipu_step::sweep_order::{Findings, SweepOrder, Swept};
@@ -56,6 +57,7 @@ fn sweep(store: &dyn ObjectStore, order: &SweepOrder, swept: &mut Swept) -> Remo
         salvage::run(&mut NewObjects::new(store, order, &newest, swept), &listing, &mut findings)?;
         deleted = garbage::delete(store, order, &newest, &listing, &mut findings, swept);
         swept.findings = Some(findings);
+        deleted = deleted.and(secrets::clear(store, order, &listing.manifests, swept));
     }
 
     // A store that refuses deletions is still repacked.

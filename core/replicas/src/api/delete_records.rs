@@ -75,7 +75,8 @@ pub(crate) fn handle(
 }
 
 /// Lets a part of an answer wait until the other replicas have advanced their log start offsets
-/// too, or the metadata has that of a tiered partition. Returns whether it waits.
+/// too, the metadata has that of a tiered partition, or the bucket has the records. Returns whether it
+/// waits.
 fn waits_for_others(
     metadata: &Metadata,
     replicas: &mut Replicas,
@@ -85,7 +86,8 @@ fn waits_for_others(
 ) -> bool {
     let Some(partition) = replicas.partitions.get_mut(&log) else { return false };
     let waits = matches!(&partition.role, Role::Leads(leading) if leading.is_shared())
-        || metadata.image().remote().tier(log).is_some();
+        || metadata.image().remote().tier(log).is_some()
+        || partition.log.start() < start;
 
     if waits {
         partition.deleting.push_behind(start, part);
@@ -114,12 +116,17 @@ fn delete_before(
     }
 
     if let Some(tier) = metadata.image().remote().tier(log) {
-        replicas.events.push_back(Event::TierTrimmed(log, to));
+        replicas.events.push_back(Event::DeletionAsked(log, to));
         return Ok((log, to.max(tier.start)));
     }
     // The client tries again, and the remote log has begun by then.
     if purpose::deletes_by_metadata(metadata, log) {
         return Err(ErrorCode::LEADER_NOT_AVAILABLE);
+    }
+
+    if replicas.awaits_copy_from(metadata, log).is_some_and(|from| from < to) {
+        replicas.events.push_back(Event::DeletionAsked(log, to));
+        return Ok((log, to));
     }
 
     replicas.trim(step, log, to);

@@ -63,8 +63,12 @@ impl Replicas {
 
         let keep = metadata.retention(log.topic, step.clock_step.is_some());
         let keep = Retention { clock_step: step.clock_step.unwrap_or_default(), ..keep };
+        let not_copied = self.awaits_copy_from(metadata, log);
         let partition = self.partitions.get_mut(&log).expect("it is usable");
-        let Some(to) = partition.log.expire(keep, step.now.wall) else { return };
+
+        let expired = partition.log.expire(keep, step.now.wall);
+        let copied = expired.map(|to| not_copied.map_or(to, |from| to.min(from)));
+        let Some(to) = copied.filter(|to| *to > partition.log.start()) else { return };
 
         step.info(
             partition

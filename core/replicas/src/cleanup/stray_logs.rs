@@ -10,6 +10,7 @@ use crate::Replicas;
 use crate::cleanup::deletions::Deletion;
 use crate::cleanup::log_removal;
 use crate::cleanup::log_removal::{Contents, Doubt, Proof};
+use crate::tiered::deleted_logs;
 
 /// Removes a stray log if its topic was deleted, or if other brokers have taken it over. Otherwise
 /// sets it aside.
@@ -26,6 +27,10 @@ pub(crate) fn remove_stray_log(
     };
 
     if proof.is_ok() {
+        if let Some(end) = deleted_logs::found_end_to_save(metadata, found) {
+            return replicas.keep_deleted(step, end, None);
+        }
+
         step.info(Subject::log(log).line(format!(
             "removing the log {log:?}: its topic has been deleted, or it has other replicas"
         )));

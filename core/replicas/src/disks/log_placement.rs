@@ -137,6 +137,10 @@ fn remove_duplicate(replicas: &mut Replicas, step: &mut StepContext, log: LogId,
 /// Forgets the placements of logs that were not opened, and begins interrupted moves again.
 pub(crate) fn partitions_opened(replicas: &mut Replicas, step: &mut StepContext) {
     for (log, placement) in replicas.lanes.placements.iter().collect::<Vec<_>>() {
+        if replicas.deleted.contains_key(&log) {
+            continue;
+        }
+
         if !replicas.partitions.contains_key(&log) {
             forget_placement(replicas, step, log);
         } else if placement.target.is_some() {

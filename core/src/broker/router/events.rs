@@ -59,7 +59,7 @@ impl Router {
 
         match event {
             Event::Joined { registered_until } => {
-                remote.note_directory(replicas.found().is_copy(), registered_until)
+                remote.note_directory(replicas.found(), registered_until)
             }
             Event::Elected { epoch, forms } => self.take_office(step, epoch, forms),
             Event::Deposed => controller.resign(),
@@ -89,7 +89,7 @@ impl Router {
                 coordinators.shard_flushed(metadata, replicas, step, log, flushed)
             }
             Event::AppendsUndone(log) => coordinators.reload_shard(metadata, replicas, step, log),
-            Event::TierTrimmed(log, offset) => remote.delete_below(log, offset),
+            Event::DeletionAsked(log, offset) => remote.delete_below(log, offset),
             Event::NeedsNewRun => membership.begin_new_run(metadata, replicas, step),
             Event::HeartbeatDue => membership.beat_soon(metadata, step.now.mono),
             // Only the controller of a cluster takes these reports, so they are never decided directly.
@@ -145,6 +145,10 @@ impl Router {
         }
 
         if !membership.may_take_office(metadata, step) {
+            return;
+        }
+
+        if (forms.is_some() || metadata.is_alone()) && !membership.fits_bucket(metadata, step) {
             return;
         }
 

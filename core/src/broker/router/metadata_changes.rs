@@ -88,6 +88,10 @@ impl Router {
             return;
         }
 
+        if !self.membership.fits_bucket(&mut self.metadata, step) {
+            return;
+        }
+
         self.metadata.enter(Phase::Ready);
         let delta = self.metadata.startup_delta();
         let epoch = self.membership.quorum().map(Quorum::epoch);

@@ -104,6 +104,7 @@ impl Router {
                 remote.job_ended(metadata, replicas, step, job, result)
             }
             Input::Swept(swept) => remote.swept(metadata, step, *swept),
+            Input::EndsSaved(result) => remote.ends_saved(replicas, step, *result),
             Input::Downloaded { object, position, result } => {
                 remote.downloaded(metadata, step, &object, position, result)
             }

@@ -270,7 +270,10 @@ impl Rig {
             Effect::Read { load, range } => self.read(load, range),
             Effect::BuildDeadLetters { load, order } => self.build_dead_letters(load, &order),
             Effect::Look { lookup, what, .. } => self.looks.push((lookup, what)),
-            Effect::Remote { .. } | Effect::Sweep(_) | Effect::RemoteLook { .. } => {
+            Effect::Remote { .. }
+            | Effect::Sweep(_)
+            | Effect::SaveEnds(_)
+            | Effect::RemoteLook { .. } => {
                 panic!("it has no remote storage")
             }
             Effect::Clean(order) => self.cleans.push(order),

@@ -5,13 +5,15 @@
 //! <store id>/manifests/<generation>-<number>-<time>-<deletions>-<changes>
 //! <store id>/segments/<topic id>/<partition>/<base>-<end>-<generation>-<seen>-<epoch>-<attempt>
 //! <store id>/segments/shared/<generation>/<seen>-<attempt>
+//! <store id>/ends/<topic id>/<partition>/<base>-<end>-<generation>-<epoch>-<attempt>
+//! <store id>/ends/<topic id>/<partition>/<generation>-<epoch>-<end>-<whole>
 //! ```
 
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use quipu_protocol::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::remote::segment::{SegmentId, SegmentName, SharedId};
+use crate::remote::segment::{AFTER_DELETION, SegmentId, SegmentName, SharedId};
 
 /// The directory of the objects that say who owns the prefix.
 pub const OWNERS: &str = "owners";
@@ -48,6 +50,19 @@ pub struct Stamp {
     pub changes: u64,
 }
 
+/// What the key of a [note](crate::remote::ends::EndNote) says. The greatest has the most records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EndId {
+    /// The generation of the manifest that it continues.
+    pub generation: u32,
+    /// The leader epoch of the log's last batch.
+    pub epoch: LeaderEpoch,
+    /// The offset after the last uploaded batch.
+    pub end: Offset,
+    /// Whether its replica was in sync, and could be read to its end.
+    pub is_whole: bool,
+}
+
 /// What a key names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Named {
@@ -57,6 +72,10 @@ pub enum Named {
     Shared(SharedId),
     /// The metadata of the cluster.
     Manifest(ManifestId),
+    /// Records of a partition that were uploaded after the deletion of its topic.
+    EndSegment(LogId, SegmentName),
+    /// The note that names such segments.
+    EndNote(LogId, EndId),
 }
 
 impl Owner {
@@ -105,9 +124,25 @@ impl Owner {
     /// Returns the key of a segment that has an object of its own.
     pub fn segment_key(&self, log: LogId, name: SegmentName) -> String {
         let SegmentId { base, generation, seen, epoch, attempt } = name.id;
-        let start = self.segments_at(log, base);
+        if seen == AFTER_DELETION {
+            let directory = format!("{}/{}", self.ends(log.topic), log.partition);
+            return format!("{directory}/{base}-{}-{generation}-{epoch}-{attempt}", name.end);
+        }
 
+        let start = self.segments_at(log, base);
         format!("{start}-{}-{generation}-{seen}-{epoch}-{attempt}", name.end)
+    }
+
+    /// Returns the directory with the ends of a deleted topic's logs.
+    pub fn ends(&self, topic: TopicId) -> String {
+        format!("{}/ends/{topic}", self.id)
+    }
+
+    /// Returns the key of the note on such an end.
+    pub fn end_key(&self, log: LogId, id: EndId) -> String {
+        let EndId { generation, epoch, end, is_whole } = id;
+
+        format!("{}/{}/{generation}-{epoch}-{end}-{is_whole}", self.ends(log.topic), log.partition)
     }
 
     /// Returns what the keys of a partition's segments with this base offset begin with.
@@ -123,7 +158,8 @@ impl Owner {
     /// Returns the key of what a key names.
     pub fn key_of(&self, named: Named) -> String {
         match named {
-            Named::Segment(log, name) => self.segment_key(log, name),
+            Named::Segment(log, name) | Named::EndSegment(log, name) => self.segment_key(log, name),
+            Named::EndNote(log, id) => self.end_key(log, id),
             Named::Shared(id) => self.shared_key(id),
             Named::Manifest(id) => self.manifest_key(id),
         }
@@ -153,6 +189,11 @@ impl Owner {
 
                 Named::Segment(log, parse_segment(&numbers)?)
             }
+            ([_, "ends", topic, partition, _], _) => {
+                let topic = TopicId::parse(topic)?;
+
+                parse_end(LogId { topic, partition: partition.parse().ok()? }, &numbers)?
+            }
             _ => return None,
         };
 
@@ -168,6 +209,27 @@ fn parse_stamp(numbers: &[&str]) -> Option<Stamp> {
         deletions: deletions.parse().ok()?,
         changes: changes.parse().ok()?,
     })
+}
+
+fn parse_end(log: LogId, numbers: &[&str]) -> Option<Named> {
+    match *numbers {
+        [base, end, generation, epoch, attempt] => {
+            let seen = AFTER_DELETION.to_string();
+            let name = parse_segment(&[base, end, generation, &seen, epoch, attempt])?;
+
+            Some(Named::EndSegment(log, name))
+        }
+        [generation, epoch, end, is_whole] => {
+            let id = EndId {
+                generation: generation.parse().ok()?,
+                epoch: LeaderEpoch(epoch.parse().ok()?),
+                end: Offset(end.parse().ok()?),
+                is_whole: is_whole.parse().ok()?,
+            };
+            Some(Named::EndNote(log, id))
+        }
+        _ => None,
+    }
 }
 
 fn parse_segment(numbers: &[&str]) -> Option<SegmentName> {
@@ -215,4 +277,10 @@ fn keys_are_frozen_and_foreign_ones_are_not_parsed() {
 
     let key = "AAAAAAAAAAAAAAAAAAAAAQ/segments/shared/1/00000000000000000077-5";
     assert_eq!(owner.parse(key), Some(Named::Shared(id.shared())));
+
+    let ends = "AAAAAAAAAAAAAAAAAAAAAQ/ends/AAAAAAAAAAAAAAAAAAAAAA/3";
+    let name = SegmentName { id: SegmentId { seen: AFTER_DELETION, ..id }, ..name };
+    let end = EndId { generation: 1, epoch: id.epoch, end: name.end, is_whole: true };
+    assert_eq!(owner.parse(&format!("{ends}/10-25-1-4-5")), Some(Named::EndSegment(log, name)));
+    assert_eq!(owner.parse(&format!("{ends}/1-4-25-true")), Some(Named::EndNote(log, end)));
 }

@@ -6,10 +6,11 @@ use bytes::Bytes;
 use quipu_protocol::ids::{LogId, Offset};
 
 use crate::remote::check::{self, Check};
-use crate::remote::draft::{BLOCK_BYTES, put_verified};
 use crate::remote::keys::{ManifestId, Owner};
-use crate::remote::owner::{Claim, TakeOver};
+use crate::remote::manifest::Manifest;
+use crate::remote::owner::Claim;
 use crate::remote::shared;
+use crate::remote::sign_of_life::{Attempt, Watched, try_take_over};
 use crate::remote::store::{ObjectStore, RemoteResult};
 use crate::remote::upload::{LocalLogs, Upload, Uploaded, first_intact};
 
@@ -42,8 +43,8 @@ pub enum RemoteWork {
     Look,
     /// Stores the metadata. A look has checked the claim.
     PutManifest(ManifestId, Bytes),
-    /// Begins the next generation of the prefix.
-    TakeOver(TakeOver),
+    /// Begins the next generation of the prefix with this token, if the owner's sign of life is stale.
+    TakeOver(u64, Option<Watched>),
 }
 
 /// What a piece of work has achieved.
@@ -57,8 +58,8 @@ pub enum RemoteOutcome {
     Intact(Offset),
     /// The newest manifest of the cluster's generation.
     Looked(Option<ManifestId>),
-    /// The generation that belongs to the cluster now.
-    TookOver(u32),
+    /// How far a take-over has come.
+    TakeOver(Attempt),
     /// The manifest is stored and verified.
     Done,
 }
@@ -97,13 +98,14 @@ impl RemoteOrder {
             }
             RemoteWork::Look => RemoteOutcome::Looked(self.claim.check(store)?),
             RemoteWork::PutManifest(id, object) => {
-                let pieces = object.chunks(BLOCK_BYTES).map(|piece| object.slice_ref(piece));
-
-                put_verified(store, &owner.manifest_key(*id), &pieces.collect::<Vec<_>>())?;
+                Manifest::put(store, &owner.manifest_key(*id), object)?;
                 RemoteOutcome::Done
             }
-            RemoteWork::TakeOver(request) => {
-                RemoteOutcome::TookOver(self.claim.take_over(store, *request)?.generation)
+            RemoteWork::TakeOver(token, watched) => {
+                RemoteOutcome::TakeOver(match self.claim.rival(store)? {
+                    (owner, made_by) if made_by == Some(*token) => Attempt::TookOver(owner),
+                    (owner, _) => try_take_over(store, owner, *watched, *token)?,
+                })
             }
         })
     }

@@ -14,7 +14,7 @@ const FORMAT: &str = "quipu remote storage 2";
 /// The object with which conditional puts are tried.
 const PROBE: &str = "owners/probe";
 /// The most keys that one listing asks for. It is also the most take-overs of one prefix.
-const PAGE_KEYS: usize = 1000;
+pub(super) const PAGE_KEYS: usize = 1000;
 
 /// A cluster's claim to a prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,8 +34,9 @@ pub struct Claim {
 pub struct TakeOver {
     /// A random number, by which a repeated attempt recognizes its own object.
     pub token: u64,
-    /// Whether it also fences a cluster that has taken the prefix over meanwhile.
-    pub is_forced: bool,
+    /// Whether an operator has asked for it, and the owner has not shown itself alive since. Only then
+    /// is it carried out.
+    pub is_ordered: bool,
 }
 
 impl Claim {
@@ -57,16 +58,18 @@ impl Claim {
         Ok(newest)
     }
 
-    /// Fences the owner of the prefix, as [`take_over`] does. A cluster without objects may have none yet.
-    pub(super) fn take_over(
-        &self,
-        store: &dyn ObjectStore,
-        request: TakeOver,
-    ) -> RemoteResult<Owner> {
+    /// Returns the owner that this cluster would take the prefix from. A cluster without objects may
+    /// have no prefix yet.
+    pub(super) fn rival(&self, store: &dyn ObjectStore) -> RemoteResult<(Owner, Option<u64>)> {
         if !self.has_objects && current(store)?.is_none() {
             self.check_owner(store)?;
         }
-        take_over(store, self.owner, request)
+
+        match current_with_token(store)? {
+            Some((owner, _)) if owner.id != self.owner.id => refuse(OF_ANOTHER_CLUSTER),
+            Some(found @ (owner, _)) if owner.generation >= self.owner.generation => Ok(found),
+            _ => refuse(LACKS_OBJECTS),
+        }
     }
 
     fn check_owner(&self, store: &dyn ObjectStore) -> RemoteResult<()> {
@@ -102,7 +105,7 @@ impl Claim {
         let keys = store.list(&self.owner.manifests(), Some(&after), PAGE_KEYS)?;
         let ids = keys.iter().filter_map(|key| match self.owner.parse(key)? {
             Named::Manifest(id) => Some(id).filter(|id| id.generation == generation),
-            Named::Segment(..) | Named::Shared(_) => None,
+            _ => None,
         });
         Ok(ids.max())
     }
@@ -125,32 +128,22 @@ pub fn current(store: &dyn ObjectStore) -> RemoteResult<Option<Owner>> {
     Ok(current_with_token(store)?.map(|(owner, _)| owner))
 }
 
-/// Fences the owner of a prefix, and returns the new one. `known` is the newest owner that the
-/// caller knows of. An attempt with the same token may be repeated.
-///
-/// # Errors
-/// The prefix has another store, another take-over was faster, or the store has failed.
-pub fn take_over(store: &dyn ObjectStore, known: Owner, request: TakeOver) -> RemoteResult<Owner> {
-    let Some((owner, token)) = current_with_token(store)? else { return refuse(LACKS_OBJECTS) };
+/// Fences an owner, and returns the new one. An attempt with the same token may be repeated.
+pub(super) fn fence(store: &dyn ObjectStore, owner: Owner, token: u64) -> RemoteResult<Owner> {
+    let successor = owner.successor();
+    let contents = encode(successor.id, token);
 
-    if owner.id != known.id {
-        return refuse(OF_ANOTHER_CLUSTER);
-    } else if owner.generation < known.generation {
-        return refuse(LACKS_OBJECTS);
-    } else if token == Some(request.token) {
-        return Ok(owner);
-    } else if owner != known && !request.is_forced {
-        return refuse(TAKEN_OVER);
-    }
-
-    let contents = encode(owner.id, request.token);
-    match put_once(store, owner.successor(), contents.clone())? == contents {
-        true => Ok(owner.successor()),
+    match put_once(store, successor, contents.clone())? == contents {
+        true => Ok(successor),
         false => refuse("another cluster has just taken the prefix over; use it, or try again"),
     }
 }
 
-fn current_with_token(store: &dyn ObjectStore) -> RemoteResult<Option<(Owner, Option<u64>)>> {
+/// Returns the current owner, with the token of the take-over that has made it.
+///
+/// # Errors
+/// As for [`current`].
+pub fn current_with_token(store: &dyn ObjectStore) -> RemoteResult<Option<(Owner, Option<u64>)>> {
     let keys = store.list(OWNERS, None, PAGE_KEYS)?;
     let generations = keys.iter().filter_map(|key| key.rsplit_once('/')?.1.parse().ok());
     let Some(generation) = generations.max() else {
@@ -173,7 +166,7 @@ fn by_manifests(store: &dyn ObjectStore) -> RemoteResult<Option<Owner>> {
 
         match owner.parse(key)? {
             Named::Manifest(ManifestId { generation, .. }) => Some(Owner { generation, ..owner }),
-            Named::Segment(..) | Named::Shared(_) => None,
+            _ => None,
         }
     };
 

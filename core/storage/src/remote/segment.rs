@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 /// The bit in the number of an attempt by which a sweep's copy differs from a leader's upload.
 pub const OF_SWEEP: u32 = 1 << 31;
 
+/// The [`SegmentId::seen`] of the records that were uploaded after the deletion of their topic.
+pub const AFTER_DELETION: Offset = Offset(i64::MAX);
+
 /// One attempt to upload records of a partition. No two attempts have the same id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SegmentId {

@@ -55,7 +55,11 @@ pub struct Upload {
 }
 
 impl Upload {
-    pub(super) fn draft(&self, local: &dyn LocalLogs) -> RemoteResult<Draft> {
+    /// Reads the records.
+    ///
+    /// # Errors
+    /// [`RemoteError::Local`] if not even the first batch can be read.
+    pub fn draft(&self, local: &dyn LocalLogs) -> RemoteResult<Draft> {
         self.read(local).map_err(|why| RemoteError::Local(why.to_string()))
     }
 

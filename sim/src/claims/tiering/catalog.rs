@@ -19,6 +19,7 @@ use quipu_storage::remote::orders::RemoteWork;
 use quipu_storage::remote::segment::SegmentId;
 
 use super::committed::CommittedBatches;
+use super::copied_topics::CopiedTopics;
 use super::delete_delay::DeleteDelay;
 use super::last_copies::LastCopies;
 use super::{DELAYS_DELETIONS, DELETED_WHEN_DUE, IN_SOME_TIER, KEEPS_LAST_COPIES, is_tiered};
@@ -48,6 +49,8 @@ pub(crate) struct Catalog {
     last_copies: LastCopies,
     /// Set if the clocks are good enough for claim T9.
     pub(crate) delay: Option<DeleteDelay>,
+    /// Set if the clocks and the disks are good enough for the claims T15 and T16.
+    pub(crate) undo: Option<CopiedTopics>,
     /// The objects that a fault has removed.
     pub(crate) lost: BTreeSet<String>,
     /// The objects that brokers have checked, or are checking.
@@ -91,6 +94,7 @@ impl Catalog {
             is_torn: false,
             last_copies: LastCopies::default(),
             delay: None,
+            undo: None,
             lost: BTreeSet::new(),
             verified: BTreeSet::new(),
             local_starts: BTreeMap::new(),
@@ -108,6 +112,16 @@ impl Catalog {
             asked: BTreeMap::new(),
             latest_ms: 0,
         }
+    }
+
+    /// Returns the latest time that the clock of any broker has shown.
+    pub(crate) fn now(&self) -> Timestamp {
+        Timestamp(self.latest_ms)
+    }
+
+    /// Returns the highest start offset that a partition has had in either tier.
+    pub(crate) fn start_of(&self, log: LogId) -> i64 {
+        self.starts.get(&log).max(self.local_starts.get(&log)).map_or(0, |start| start.0)
     }
 
     pub(crate) fn asking(&mut self, input: &Input) {
@@ -270,6 +284,7 @@ impl Catalog {
             return;
         }
         let before = std::mem::replace(&mut self.newest, image.remote().clone());
+        self.undo.iter_mut().for_each(|undo| undo.note(image, scene.now.wall));
         if before.logs() == self.newest.logs() {
             return;
         }

@@ -12,11 +12,14 @@
 
 pub(crate) mod catalog;
 pub(crate) mod committed;
+pub(crate) mod copied_topics;
 pub(crate) mod damage;
 pub(crate) mod delete_delay;
 pub(crate) mod last_copies;
+pub(crate) mod one_owner;
 pub(crate) mod outcome;
 pub(crate) mod restore;
+pub(crate) mod undo;
 pub(crate) mod until;
 pub(crate) mod whole_transactions;
 
@@ -50,9 +53,17 @@ pub(crate) const RESTORED_GOES_ON: Named =
 pub(crate) const DAMAGE_IS_LOCAL: Named =
     ("T12", "a damaged object costs a restore only its own records, and commits nothing");
 pub(crate) const RESTORES_UNTIL: Named = ("T13", "a restore until a time ends at that time");
+pub(crate) const LIVE_OWNER_STAYS: Named = (
+    "T14",
+    "neither a restore nor a clone takes the bucket from a running owner, even an idle one",
+);
+pub(crate) const UPLOADS_ENDS: Named =
+    ("T15", "the bucket has the end of a deleted topic's log before that is removed");
+pub(crate) const UNDO_IS_WHOLE: Named =
+    ("T16", "a deleted topic comes back with all committed records, or the report says so");
 
 /// All of them.
-pub(super) const ALL: [Named; 13] = [
+pub(super) const ALL: [Named; 16] = [
     IN_SOME_TIER,
     DELETED_WHEN_DUE,
     CATCHES_UP,
@@ -66,6 +77,9 @@ pub(super) const ALL: [Named; 13] = [
     RESTORED_GOES_ON,
     DAMAGE_IS_LOCAL,
     RESTORES_UNTIL,
+    LIVE_OWNER_STAYS,
+    UPLOADS_ENDS,
+    UNDO_IS_WHOLE,
 ];
 
 /// Returns whether a topic keeps its old records only in the remote storage.

@@ -106,7 +106,7 @@ pub(crate) fn leak(catalog: &Catalog) -> Option<String> {
             segments.is_empty()
                 || !segments.iter().all(is_needed) && !segments.iter().any(is_beyond)
         }
-        None => true,
+        Some(Key::EndSegment(..) | Key::EndNote(..)) | None => true,
     });
     leaked.map(|key| format!("{key} is still there, with {:?}", catalog.bucket.segments_in(&key)))
 }

@@ -6,10 +6,11 @@ use std::ops::Range;
 use quipu_client::TopicPartition;
 use quipu_protocol::ids::LogId;
 use quipu_protocol::record::{Batch, Records};
-use quipu_protocol::time::Timestamp;
+use quipu_protocol::time::{Instant, Timestamp};
 use quipu_remote::restore::error::RestoreError;
 use quipu_remote::restore::journal::Journal;
 use quipu_remote::restore::report::{LostRange, RestoreReport};
+use quipu_remote::restore::take_over::PendingTakeOver;
 use quipu_remote::restore::target::{NewDirectory, Target};
 use quipu_remote::restore::{Restore, RestoreOptions};
 use quipu_storage::ops::{Recovered, StoreOp};
@@ -84,10 +85,11 @@ impl Restored {
         crash_after: Option<u64>,
     ) -> Result<Option<Restored>, String> {
         let now = options.now;
-        let restore = match Restore::plan(bucket, options) {
-            Err(RestoreError::NoCluster | RestoreError::NoManifest) => return Ok(None),
-            planned => planned.map_err(|why| why.to_string())?,
-        };
+        let restore =
+            match take_over(bucket, &options).and_then(|()| Restore::plan(bucket, options)) {
+                Err(RestoreError::NoCluster | RestoreError::NoManifest) => return Ok(None),
+                planned => planned.map_err(|why| why.to_string())?,
+            };
 
         let disk = SimDisk::new(crash_after.unwrap_or(0));
         let directory = Some(NewDirectory::new(open(&disk, now)?.0));
@@ -229,6 +231,20 @@ impl Restored {
         }
         committed.are(&log.written, from, committed.lost_from(&log.written).unwrap_or(end))
     }
+}
+
+/// Takes a bucket over in which nothing happens, if the options ask for that.
+fn take_over(bucket: &SimBucket, options: &RestoreOptions) -> Result<(), RestoreError> {
+    if !options.takes_over {
+        return Ok(());
+    }
+
+    let mut pending = PendingTakeOver::begin(bucket, options)?;
+    let mut now = Instant::default();
+    while let Some(lifetime_ms) = pending.advance(bucket, || now)? {
+        now = now.after_ms(lifetime_ms);
+    }
+    Ok(())
 }
 
 /// Returns the offsets from `start` on that have the newest value of a key that is not deleted.

@@ -1,19 +1,20 @@
 //! Gives a plan a faulty bucket, tiered topics, and copies for a restore. The rest of the plan is that
 //! of the same seed without them, except that uploads trigger faults, that a single broker may lose
-//! metadata, and that clocks mostly agree where there are transactions.
+//! metadata, that clocks mostly agree where there are transactions, and that some plans are about undo.
 
 use quipu_base::config::remote::{DELETE_DELAY, UPLOAD_INTERVAL};
 
 use super::fault_bursts::draw_faults_on;
 use super::{CLOCKS_AGREE_MS, pair};
 use crate::bucket::BucketFaults;
-use crate::plan::bucket::{BucketDeed, Sequel};
+use crate::plan::bucket::{BucketDeed, Rehearsal, Sequel, harms_undo};
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::load_bursts::between;
 use crate::plan::mistake::CopyKind;
 use crate::plan::trigger::Trigger;
 use crate::plan::{BucketPlan, Deeds, Plan, UserPlan};
 use crate::rng::Rng;
+use crate::workload::topic_operator::TopicOperatorPlan;
 use crate::workload::topic_plan::TopicPlan;
 
 const ENABLE: &str = "remote.storage.enable";
@@ -61,7 +62,39 @@ impl Plan {
         let sequel = self.draw_sequel(&mut rng, &mut deeds);
         self.draw_cluster_settings(&mut rng);
         self.bucket = Some(BucketPlan { faults, restores_at_ms, keeps_partitions, deeds, sequel });
+
+        if copies && rng.percent(20) {
+            self.draw_undo(&mut rng);
+        }
         self
+    }
+
+    /// Adds an operator who deletes topics by mistake, and makes the plan one in which an undo must be
+    /// whole: it has a delete delay, good clocks, and disks that keep what they have.
+    fn draw_undo(&mut self, rng: &mut Rng) {
+        let first = self.users.iter().find(|user| matches!(user.does, Deeds::Operate(_)));
+        let Some(first) = first.cloned() else { return };
+        let does = Deeds::Operate(TopicOperatorPlan {
+            topics: Vec::new(),
+            every_ms: (self.load_ms / 100).max(500),
+            trims_percent: 0,
+            trimmed_topic: None,
+            moves: None,
+        });
+        self.users.push(UserPlan { does, ..first });
+
+        let delay = pair(DELETE_DELAY, between(rng, 20_000, 30_000));
+        for server in &mut self.servers {
+            server.configs.retain(|(name, _)| name != DELETE_DELAY);
+            server.configs.push(delay.clone());
+            server.drift_ppm %= 1_000;
+        }
+
+        self.let_clocks_agree();
+        self.faults.retain(|fault| !harms_undo(&fault.what));
+
+        let after_load_ms = self.load_ms + between(rng, 1_000, 6_000);
+        self.bucket.iter_mut().for_each(|bucket| bucket.restores_at_ms.push(after_load_ms));
     }
 
     fn draw_deeds(&mut self, rng: &mut Rng) -> Vec<(u64, BucketDeed)> {
@@ -110,7 +143,12 @@ impl Plan {
                 ])))
             }
             12..36 => {
-                Some(Sequel::Restore { takes_over: rng.percent(60), goes_back: rng.percent(40) })
+                let takes_over = rng.percent(60);
+                let goes_back = rng.percent(40);
+                let rehearsals = [None, Some(Rehearsal::Restore), Some(Rehearsal::Clone)];
+                let rehearsal = Rng::new(self.seed ^ 0x7269_7661_6c73).pick(&rehearsals);
+
+                Some(Sequel::Restore { takes_over, goes_back, rehearsal })
             }
             _ => None,
         }

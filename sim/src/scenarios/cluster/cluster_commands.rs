@@ -95,7 +95,7 @@ impl Cluster {
                 self.nodes[at].own.extend(configs(arguments));
                 let asks = |flag| arguments.words.contains(&flag);
                 let (new_cluster, recover_quorum) = (asks("new-cluster"), asks("recover-quorum"));
-                self.start(at, StartOptions { new_cluster, recover_quorum });
+                self.start(at, StartOptions { new_cluster, recover_quorum, ..Default::default() });
             }),
             "kill" => named(arguments).into_iter().for_each(|at| self.kill(at)),
             "kill-in-write" => {

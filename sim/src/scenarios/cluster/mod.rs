@@ -235,7 +235,10 @@ impl Cluster {
             Effect::Look { lookup, log, what, below } => {
                 return Some(Input::Looked { lookup, result: reader.look(log, what, below) });
             }
-            Effect::Remote { .. } | Effect::Sweep(_) | Effect::RemoteLook { .. } => {
+            Effect::Remote { .. }
+            | Effect::Sweep(_)
+            | Effect::SaveEnds(_)
+            | Effect::RemoteLook { .. } => {
                 panic!("it has no remote storage")
             }
             Effect::Clean(order) => {

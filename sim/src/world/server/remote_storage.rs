@@ -9,7 +9,7 @@ use quipu_core::exchange::records;
 use quipu_protocol::ids::{ConnId, LogRange};
 use quipu_protocol::wire;
 use quipu_protocol::wire::version_flags::VersionFlags;
-use quipu_remote::sweep;
+use quipu_remote::{ends, sweep};
 use quipu_replicas::Location;
 use quipu_step::interface::{Input, Request};
 use quipu_storage::error::ReadError;
@@ -136,6 +136,11 @@ impl Server {
                 self.plan_remote(around.queue, RemoteEvent::Swept(swept.into()));
             }
             RemoteEvent::Swept(swept) => self.step(around, [Input::Swept(swept)]),
+            RemoteEvent::Saves(order) => {
+                let saved = ends::save(bucket, &process.reader, &order);
+                self.plan_remote(around.queue, RemoteEvent::Saved(saved.into()));
+            }
+            RemoteEvent::Saved(saved) => self.step(around, [Input::EndsSaved(saved)]),
             RemoteEvent::Downloads(download) => {
                 let now = self.clock.at(around.queue.now()).mono;
                 let (_, reports) =

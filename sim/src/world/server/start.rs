@@ -90,7 +90,8 @@ impl Server {
         self.look_for_betrayal(around.watch);
         around.watch.started(self.id, &self.disk, &found);
         let process = Process::new(config, supports, self.rng.bits(), dirs, found);
-        let start = StartOptions { recover_quorum: self.flags.recover_quorum, new_cluster: false };
+        let start =
+            StartOptions { recover_quorum: self.flags.recover_quorum, ..Default::default() };
         let broker = process.broker.within(self.limits.bounds).started_with(start);
         let claims = match around.watch.is_off() {
             true => Vec::new(),

@@ -47,7 +47,7 @@ pub(super) const TIERING: &[ConfigDef] = &[
     unset("quipu.remote.delete.delay.ms", Long)
         .at_least(0)
         .at_start()
-        .doc("How long deleted records stay in the bucket. A new bucket keeps them for a day."),
+        .doc("How long deleted records stay in the bucket. The default is a day."),
     def("quipu.remote.object.bytes", Int, "67108864")
         .valid(Valid::Between(1024, 1 << 30))
         .doc("The size of a full object. Uploads take the memory of two."),

@@ -103,7 +103,8 @@ impl MetadataImage {
                 let own = announced.unwrap_or(self.remote.manifests.at(position));
                 writes && id.generation == owner.generation && id.number > own
             }
-            StoreChange::TakeOver(request) => take_over != Some(*request),
+            StoreChange::TakeOver(request) if request.is_ordered => take_over != Some(*request),
+            StoreChange::TakeOver(withdrawn) => store.ordered_take_over() == Some(withdrawn.token),
             StoreChange::TookOver { token, .. } => take_over.is_some_and(|it| it.token == *token),
             StoreChange::GiveUp => writes,
             StoreChange::Announce { generation, after, .. } => {

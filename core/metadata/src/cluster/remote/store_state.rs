@@ -21,7 +21,7 @@ use crate::cluster::remote::shared_objects::SharedObjects;
 /// The part of the catalog that is about the whole store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreState {
-    /// Whether the store was begun at feature level 14, so that deletions wait by default.
+    /// Whether the store was begun at feature level 14 or later. Only 1.0.0 reads this.
     pub is_new: bool,
     /// Set while the cluster must not write.
     pub read_only: Option<ReadOnly>,
@@ -74,7 +74,7 @@ pub enum Cause {
     Copy,
     /// The store has a manifest that this metadata has never announced.
     Behind,
-    /// A take-over was asked for.
+    /// A take-over was asked for, or the quorum was recovered.
     TakingOver,
 }
 
@@ -113,7 +113,7 @@ pub enum StoreChange {
     Original(Offset),
     /// The store has this manifest, which was never announced.
     Ahead(ManifestId),
-    /// The cluster is to take the store over.
+    /// The cluster is to take the store over. Unless that is ordered, it only reads until it is.
     TakeOver(TakeOver),
     /// It has done so.
     TookOver {
@@ -153,6 +153,11 @@ impl StoreState {
     /// Returns the restore point of the newest manifest.
     pub fn restore_point(&self) -> Option<Timestamp> {
         self.stored.as_ref()?.restore_point
+    }
+
+    /// Returns the token of the take-over that is to be carried out.
+    pub fn ordered_take_over(&self) -> Option<u64> {
+        self.read_only?.take_over.filter(|it| it.is_ordered).map(|it| it.token)
     }
 
     /// Returns whether a change lets the cluster's history part from the store's.

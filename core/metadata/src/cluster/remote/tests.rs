@@ -178,7 +178,7 @@ fn only_a_manifest_that_was_never_announced_is_ahead() {
 fn take_over_keeps_later_objects_until_they_are_given_up() {
     let mut image = tiered();
     image.apply(&of_store(6, StoreChange::Copied));
-    image.apply(&of_store(7, StoreChange::TakeOver(TakeOver { token: 1, is_forced: true })));
+    image.apply(&of_store(7, StoreChange::TakeOver(TakeOver { token: 1, is_ordered: true })));
     image.apply(&of_store(8, StoreChange::TookOver { token: 1, generation: 1 }));
 
     let fates = |image: &MetadataImage| {

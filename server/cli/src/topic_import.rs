@@ -1,0 +1,194 @@
+//! Creates a topic, and fills it with records that keep their partitions and timestamps. The caller
+//! reads them on its own thread, so every function here blocks.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use clap::Args;
+use quipu_admin::configs::{self, ConfigChanges, Mode, ResourceKind};
+use quipu_admin::connection::Connection;
+use quipu_admin::topics::{self, NewTopic};
+use quipu_client::{NewRecord, Outcome, ProducerSettings};
+use quipu_protocol::record::Record;
+use quipu_transport::client::{Deliveries, Producer};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::error::CommandError;
+use crate::remote::Remote;
+
+/// The size of the largest record, in bytes. A broker takes no larger request by default.
+const LARGEST_BYTES: usize = 100 << 20;
+/// The most blocks of records that are not acknowledged yet.
+const BLOCKS_UNDER_WAY: usize = 1_000;
+
+/// The configs of the topic while it is filled. It must take every record as it is, and delete none.
+const WHILE_FILLED: [(&str, &str); 7] = [
+    ("cleanup.policy", "delete"),
+    ("retention.ms", "-1"),
+    ("retention.bytes", "-1"),
+    ("max.message.bytes", "2147483647"),
+    ("message.timestamp.type", "CreateTime"),
+    ("message.timestamp.before.max.ms", "9223372036854775807"),
+    ("message.timestamp.after.max.ms", "9223372036854775807"),
+];
+
+// No doc comment: clap would show it as the description of the command.
+#[allow(missing_docs, reason = "see above")]
+#[derive(Args, Debug)]
+#[command(mut_arg("format", |format| format.hide(true)))]
+pub struct ImportFlags {
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// What a topic is to be like.
+#[derive(Debug)]
+pub struct ImportedTopic {
+    /// The number of its partitions.
+    pub partitions: usize,
+    /// The number of replicas of each. A cluster with fewer brokers uses its default.
+    pub replication_factor: usize,
+    /// Its own configs.
+    pub configs: BTreeMap<String, String>,
+}
+
+/// An import under way.
+pub struct Import {
+    runtime: Runtime,
+    cluster: Connection,
+    producer: Producer,
+    name: String,
+    configs: BTreeMap<String, String>,
+    under_way: VecDeque<Deliveries>,
+    written: u64,
+    /// Why the first record was not written.
+    failure: Option<CommandError>,
+}
+
+impl ImportFlags {
+    /// Returns how long the command tries.
+    pub fn timeout(&self) -> Duration {
+        self.remote.timeout
+    }
+}
+
+impl Import {
+    /// Connects to the cluster.
+    ///
+    /// # Errors
+    /// It cannot be reached, or has a topic of this name.
+    pub fn prepare(flags: &ImportFlags, name: &str) -> Result<Import, CommandError> {
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime = runtime.map_err(CommandError::Threads)?;
+
+        let cluster = runtime.block_on(flags.remote.reach())?;
+        if runtime.block_on(topics::find(&cluster, name)).is_ok() {
+            return Err(CommandError::NameTaken { topic: name.to_owned() });
+        }
+
+        let settings = ProducerSettings {
+            delivery_timeout_ms: i64::try_from(flags.timeout().as_millis()).unwrap_or(i64::MAX),
+            request_max_bytes: LARGEST_BYTES,
+            buffer_bytes: LARGEST_BYTES,
+            ..ProducerSettings::default()
+        };
+        let producer = runtime.block_on(cluster.kafka.producer(settings));
+
+        Ok(Import {
+            runtime,
+            cluster,
+            producer,
+            name: name.to_owned(),
+            configs: BTreeMap::new(),
+            under_way: VecDeque::new(),
+            written: 0,
+            failure: None,
+        })
+    }
+
+    /// Creates the topic.
+    ///
+    /// # Errors
+    /// The cluster refuses it.
+    pub fn create(&mut self, topic: ImportedTopic) -> Result<(), CommandError> {
+        let brokers = self.runtime.block_on(self.cluster.metadata(Some(&[])))?.brokers.len();
+        let factor = Some(topic.replication_factor).filter(|factor| *factor <= brokers);
+
+        let mut configs = topic.configs.clone();
+        configs.extend(WHILE_FILLED.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        self.configs = topic.configs;
+
+        let new = NewTopic {
+            name: self.name.clone(),
+            partitions: i32::try_from(topic.partitions).ok(),
+            replication_factor: factor.and_then(|factor| i16::try_from(factor).ok()),
+            assignments: Vec::new(),
+            configs: configs.into_iter().collect(),
+            may_exist: false,
+        };
+        self.runtime.block_on(topics::create(&self.cluster, new))?;
+        Ok(())
+    }
+
+    /// Sends the next records of a partition. Returns false once any record has failed.
+    pub fn send(&mut self, partition: i32, records: Vec<Record>) -> bool {
+        let new = |record: Record| NewRecord {
+            topic: self.name.clone(),
+            partition: Some(partition),
+            key: record.key,
+            value: record.value,
+            headers: record.headers,
+            timestamp: Some(record.timestamp).filter(|at| at.0 >= 0),
+        };
+        let records = records.into_iter().map(new).collect();
+
+        self.under_way.extend(self.runtime.block_on(self.producer.send_many(records)));
+        self.settle(BLOCKS_UNDER_WAY);
+        self.failure.is_none()
+    }
+
+    /// Waits for all records, and returns their number.
+    ///
+    /// # Errors
+    /// One was not written, or may not have been.
+    pub fn flush(&mut self) -> Result<u64, CommandError> {
+        self.runtime.block_on(self.producer.flush());
+        self.settle(0);
+
+        self.failure.take().map_or(Ok(self.written), Err)
+    }
+
+    /// Gives the topic its own configs.
+    ///
+    /// # Errors
+    /// The cluster refuses them.
+    pub fn finish(self) -> Result<(), CommandError> {
+        let mut changes = ConfigChanges::default();
+        for (name, _) in WHILE_FILLED {
+            match self.configs.get(name) {
+                Some(own) => changes.set.push((name.to_owned(), own.clone())),
+                None => changes.delete.push(name.to_owned()),
+            }
+        }
+
+        let altered =
+            configs::alter(&self.cluster, ResourceKind::Topic, &self.name, &changes, Mode::Apply);
+        Ok(self.runtime.block_on(altered)?)
+    }
+
+    /// Waits until only so many blocks are under way.
+    fn settle(&mut self, most: usize) {
+        while self.under_way.len() > most
+            && let Some(mut oldest) = self.under_way.pop_front()
+        {
+            for fate in self.runtime.block_on(oldest.fates()) {
+                match fate {
+                    Outcome::Done(_) => self.written += 1,
+                    Outcome::Failed(cause) | Outcome::Unknown(cause) => {
+                        self.failure.get_or_insert(CommandError::NotImported { cause });
+                    }
+                }
+            }
+        }
+    }
+}
