@@ -5,5 +5,4 @@ pub(crate) mod error;
 pub(crate) mod flags;
 mod logins;
 pub(crate) mod names;
-pub(crate) mod own_listener;
 pub(crate) mod plan;

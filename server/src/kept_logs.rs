@@ -2,6 +2,7 @@
 
 mod batches;
 mod print;
+mod topic;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -27,8 +28,11 @@ pub(crate) enum LogCommand {
         /// The data directories
         #[arg(value_name = "DATA-DIR", env = "QUIPU_DATA_DIR", default_value = "quipu-data")]
         dirs: Vec<PathBuf>,
-        /// The output format
-        #[arg(long, value_parser = ["text", "json"], default_value = "text")]
+        /// Only what belongs to this topic
+        #[arg(short, long)]
+        topic: Option<String>,
+        /// The output format; paths has one a line, for `quipu log remove`
+        #[arg(long, value_parser = ["text", "json", "paths"], default_value = "text")]
         format: String,
     },
     /// Print records as `quipu produce --json` reads them.
@@ -37,6 +41,10 @@ pub(crate) enum LogCommand {
         /// What `quipu log list` shows, or the directory or a segment of any partition
         #[arg(value_name = "PATH", required = true)]
         paths: Vec<PathBuf>,
+        /// Only the records of this topic. A PATH may then be a data directory, which stands for all
+        /// that is set aside in it
+        #[arg(short, long, conflicts_with = "any_topic")]
+        topic: Option<String>,
         /// Also print transactions that are aborted, or whose commit is not in these files
         #[arg(long)]
         uncommitted: bool,
@@ -65,6 +73,10 @@ enum Failure {
          prints the journal all the same"
     )]
     Journal(PathBuf),
+    #[error(
+        "these paths have nothing of topic {0}; `quipu log list DATA-DIR` shows what is set aside"
+    )]
+    NothingOfTopic(String),
     #[error("{0}: {1}")]
     Io(PathBuf, io::Error),
     #[error(transparent)]
@@ -75,8 +87,11 @@ impl LogCommand {
     /// Runs the command.
     pub(crate) fn run(&self) -> ExitCode {
         let result = match self {
-            LogCommand::List { dirs, format } => list(dirs, format),
-            LogCommand::Print { paths, uncommitted, any_topic } => {
+            LogCommand::List { dirs, topic, format } => list(dirs, topic.as_deref(), format),
+            LogCommand::Print { paths, topic: Some(topic), uncommitted, .. } => {
+                paths_of_topic(paths, topic).and_then(|paths| print_all(&paths, *uncommitted))
+            }
+            LogCommand::Print { paths, topic: None, uncommitted, any_topic } => {
                 match paths.iter().find(|path| is_journal(path) && !any_topic) {
                     Some(journal) => Err(Failure::Journal(journal.clone())),
                     None => print_all(paths, *uncommitted),
@@ -92,14 +107,41 @@ impl LogCommand {
     }
 }
 
-fn list(dirs: &[PathBuf], format: &str) -> Result<ExitCode, Failure> {
+/// Returns the path and the size of all that is set aside in a data directory.
+fn set_aside_in(dir: &Path) -> Result<Vec<(PathBuf, u64)>, Failure> {
+    let all = kept::find_all(&open(dir)?)?.into_iter();
+
+    Ok(all.map(|kept| (dir.join(kept.path), kept.bytes)).collect())
+}
+
+/// Returns the paths that belong to a topic, with what is set aside in place of each data directory.
+fn paths_of_topic(paths: &[PathBuf], name: &str) -> Result<Vec<PathBuf>, Failure> {
     let mut found = Vec::new();
-    for dir in dirs {
-        let all = kept::find_all(&open(dir)?)?.into_iter();
-        found.extend(all.map(|kept| (dir.join(kept.path).display().to_string(), kept.bytes)));
+    for path in paths {
+        let full = path.canonicalize().map_err(|error| Failure::Io(path.clone(), error))?;
+
+        match open(&full) {
+            Ok(_) => found.extend(set_aside_in(&full)?.into_iter().map(|(path, _)| path)),
+            Err(Failure::Io(_, error)) if full.is_dir() => return Err(Failure::Io(full, error)),
+            Err(_) => found.push(full),
+        }
     }
 
-    let text = if format == "json" {
+    found.retain(|path| topic::belongs_to(path, name));
+    if found.is_empty() { Err(Failure::NothingOfTopic(name.to_owned())) } else { Ok(found) }
+}
+
+fn list(dirs: &[PathBuf], topic: Option<&str>, format: &str) -> Result<ExitCode, Failure> {
+    let mut found = Vec::new();
+    for dir in dirs {
+        let all = set_aside_in(dir)?.into_iter();
+        let wanted = all.filter(|(path, _)| topic.is_none_or(|name| topic::belongs_to(path, name)));
+        found.extend(wanted.map(|(path, bytes)| (path.display().to_string(), bytes)));
+    }
+
+    let text = if format == "paths" {
+        found.iter().map(|(path, _)| format!("{}\n", printable(path))).collect()
+    } else if format == "json" {
         let objects = found.iter().map(|(path, bytes)| json!({ "path": path, "bytes": bytes }));
         printable_lines(&format!("{}\n", json!(objects.collect::<Vec<_>>())))
     } else if found.is_empty() {

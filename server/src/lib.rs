@@ -27,6 +27,7 @@ mod restore;
 mod serve;
 mod systemd;
 mod voter_search;
+mod web_service;
 
 use std::fmt::Display;
 use std::process::ExitCode;

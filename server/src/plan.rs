@@ -11,6 +11,7 @@ mod log_dirs;
 mod lone_broker;
 mod peers;
 mod protection;
+mod sole_controller;
 mod web_services;
 
 use std::collections::BTreeMap;
@@ -126,7 +127,13 @@ impl Draft {
         let mut protection = protect(&settings, &layers, &kafkas, java, http, is_alone)?;
         let mut without_effect = effect::without_effect(&settings, &layers, is_alone);
 
-        let console = web_services::plan_console(&settings, &layers, &mut protection)?;
+        let console = web_services::plan(
+            console::names::CONSOLE,
+            ConsolePlan::new,
+            &settings,
+            &layers,
+            &mut protection,
+        )?;
         if console.is_none() {
             if args.console_flags.read_only {
                 return Err(vec![ConsoleError::ReadOnlyWithoutConsole.into()]);
@@ -134,7 +141,13 @@ impl Draft {
             without_effect.extend(web_services::unused_settings(&settings, console::names::PREFIX));
         }
 
-        let registry = web_services::plan_registry(&settings, &layers, &mut protection)?;
+        let registry = web_services::plan(
+            registry::names::REGISTRY,
+            RegistryPlan::new,
+            &settings,
+            &layers,
+            &mut protection,
+        )?;
         if registry.is_none() {
             without_effect
                 .extend(web_services::unused_settings(&settings, registry::names::PREFIX));
@@ -267,7 +280,10 @@ fn complete(
         return join::search(&config, data_dir(settings)?).map(Some);
     }
 
-    match kraft::quorum(&config, kafkas.sets(kraft::VOTERS) || kafkas.sets(kraft::SERVERS))? {
+    let by_variable = kafkas.sets(kraft::VOTERS) || kafkas.sets(kraft::SERVERS);
+    let takes_brokers = sole_controller::takes_brokers(settings, in_container);
+
+    match kraft::quorum(&config, by_variable, takes_brokers)? {
         Quorum::Unused => Ok(None),
         Quorum::Voters(voters) => kraft::adopt(settings, &voters).map(|()| None),
         Quorum::Servers(servers) => {
@@ -286,11 +302,14 @@ fn complete(
 }
 
 impl Plan {
-    /// Returns the voters of a node that has only the role of a broker. Its directory stores them, which
-    /// tells it from one that has run alone with the same settings.
+    /// Returns the voters of a node that has only the role of a broker, or is the only controller. Its
+    /// directory stores them, which tells it from one that has run alone with the same settings.
     pub(crate) fn voters_of_broker(&self) -> Option<String> {
         let settings = self.config.settings();
-        settings.get("quipu.voters").filter(|_| !kraft::may_vote(settings)).map(str::to_owned)
+        let is_sole_controller = kraft::is_controller(settings) && self.config.voters.len() == 1;
+
+        let voters = settings.get("quipu.voters");
+        voters.filter(|_| is_sole_controller || !kraft::may_vote(settings)).map(str::to_owned)
     }
 
     fn of(mut settings: Settings) -> Result<Plan, Vec<PlanError>> {

@@ -134,14 +134,13 @@ class Logins(ConsoleTest):
         admin.submit("Save", {"User": user, "Client id": "<default>", "Value": 1048576})
         expect(admin.card("Quotas")).to_contain_text("1048576")
 
-        for title, name in ("Quotas", user), ("ACLs", f"User:{user}"), ("Users", user):
+        for title, name, status in ("Quotas", user, 200), ("ACLs", f"User:{user}", 403), ("Users", user, 401):
             row = admin.card(title).get_by_role("row").filter(has_text="injected")
             admin.follow("Delete", row)
             admin.confirm("Delete", name)
             admin.sees("Deleted")
             fixtures.until("it is gone", lambda row=row: admin.open("security") and not row.count())
-
-        fixtures.until("the ACL has ended", lambda: visitor.open("topic", topic="own") == 403)
+            fixtures.until("the visitor notices", lambda status=status: visitor.open("topic", topic="own") == status)
 
     def test_separate_console_has_logins_and_tls_too(self):
         file = fixtures.directory() / "client.properties"

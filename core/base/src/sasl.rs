@@ -26,12 +26,15 @@ use quipu_protocol::wire::{self, ApiKey, ErrorCode, Response, Unreadable, api_ve
 
 use self::mechanisms::{Challenge, Login, Mechanism, Progress, Realm, Secrets, Verifier};
 use crate::request::{OpenRequest, answer_versions};
+use crate::security::state::ScramName;
 
 /// The size of the largest frame of a login. A signed token with many groups has some KiB.
 pub const FRAME_BYTES: usize = 64 << 10;
 /// The most ApiVersions requests before the handshake. A client needs a second one if its version
 /// is too new.
 const MAX_VERSION_REQUESTS: u8 = 4;
+/// The time between two lookups of a session's SCRAM user. Each takes the lock of the broker.
+const LOOKUP_MS: i64 = 1_000;
 
 /// What a session needs of its broker.
 pub struct Context<'a> {
@@ -49,6 +52,8 @@ pub struct Session {
     realm: Arc<dyn Realm>,
     state: State,
     login: Option<Login>,
+    /// The SCRAM user of the last login, and when it is looked up again.
+    scram_user: Option<(ScramName, Instant)>,
     software: String,
 }
 
@@ -89,6 +94,7 @@ impl Session {
             realm,
             state: State::Anonymous { version_requests: 0 },
             login: None,
+            scram_user: None,
             software: String::new(),
         }
     }
@@ -110,6 +116,9 @@ impl Session {
 
         // The session has failed unless a step sets another state.
         let why = match std::mem::replace(&mut self.state, State::Failed) {
+            State::Authenticated { .. } if !is_sasl && self.is_user_deleted(context) => {
+                "its SCRAM user has been deleted"
+            }
             State::Authenticated { until }
                 if !is_sasl && until.is_none_or(|until| context.now.mono <= until) =>
             {
@@ -137,6 +146,16 @@ impl Session {
         };
 
         FrameAction::Fail(why.into(), None)
+    }
+
+    fn is_user_deleted(&mut self, context: &Context<'_>) -> bool {
+        match &mut self.scram_user {
+            Some((name, due)) if *due <= context.now.mono => {
+                *due = context.now.mono.after_ms(LOOKUP_MS);
+                (context.secrets)(name).is_none()
+            }
+            _ => false,
+        }
     }
 
     fn answer(&mut self, context: &Context<'_>, state: State, frame: &Bytes) -> FrameAction {
@@ -242,6 +261,9 @@ impl Session {
         self.state = match progress {
             Progress::Challenged(open) => State::Chosen(Chosen { open: Some(open), ..chosen }),
             Progress::Done(new) => {
+                let user = chosen.open.map(|open| open.claimed).filter(|name| !name.is_token);
+                self.scram_user = user.map(|name| (name, context.now.mono.after_ms(LOOKUP_MS)));
+
                 let left_ms = new.expires.map(|at| at.0.saturating_sub(context.now.wall.0).max(1));
                 let first = self.login.get_or_insert_with(|| new.clone());
                 if (&first.user, first.has_token) != (&new.user, new.has_token) {

@@ -66,6 +66,14 @@ pub enum Effect {
     Warn(String),
 }
 
+impl RegistrySettings {
+    /// Returns the topic with a copy of the highest id. No pattern that begins with the name of the
+    /// schemas' topic matches it, so one slip does not delete both.
+    pub fn ids_topic(&self) -> String {
+        format!("_{}_ids", self.topic)
+    }
+}
+
 impl Default for RegistrySettings {
     fn default() -> RegistrySettings {
         RegistrySettings {

@@ -14,6 +14,7 @@ use crate::interface::{Answer, Effect, Input, RegistrySettings, RequestId};
 use crate::languages::Languages;
 use crate::request::{Query, Request, Route, SchemaPart};
 use crate::schemas::Schemas;
+use crate::skipped_ids::{Evidence, SKIPPED_IDS};
 use crate::topic::calls::{Called, Step};
 use crate::topic::reader::{TopicReader, loss_of};
 use crate::topic::writer::ChangeWriter;
@@ -25,8 +26,9 @@ const PATIENCE_MS: i64 = 2_000;
 /// The longest wait of a read, and of a change.
 const READ_MS: i64 = 8_000;
 const CHANGE_MS: i64 = 25_000;
-/// The least time between two attempts to skip lost ids.
+/// The least time between two attempts to skip lost ids, and between two to copy the highest id.
 const SKIP_MS: i64 = 5_000;
+const COPY_MS: i64 = 60_000;
 
 /// One instance of the registry.
 pub struct Registry {
@@ -46,10 +48,13 @@ struct Requests {
     changes: VecDeque<Waiting>,
     /// The writer of the first change.
     writer: Option<ChangeWriter>,
-    /// The earliest time for an attempt to skip lost ids.
-    next_skip: Instant,
-    /// Why the last attempt to skip lost ids has failed.
-    skip_failure: Option<String>,
+    /// When the instance has last begun to reserve ids by itself.
+    reserved_at: Option<Instant>,
+    /// The id from which on the topic of ids may be too far behind, since other registries do not
+    /// write to it.
+    next_copied_id: i32,
+    /// Why ids could not be reserved at the last attempt.
+    reservation_failure: Option<String>,
 }
 
 struct Waiting {
@@ -71,8 +76,9 @@ impl Registry {
             overdue: VecDeque::new(),
             changes: VecDeque::new(),
             writer: None,
-            next_skip: Instant::default(),
-            skip_failure: None,
+            reserved_at: None,
+            next_copied_id: 1,
+            reservation_failure: None,
         };
 
         Registry { settings, last_tag: 0, requests }
@@ -90,7 +96,7 @@ impl Registry {
         }
 
         requests.decide_waiting(step);
-        requests.skip_lost_ids(step.now.mono);
+        requests.reserve_ids(step.now.mono);
         requests.write_changes(step);
         requests.reader.advance(step);
     }
@@ -164,7 +170,10 @@ impl Requests {
         while let Some(waiting) =
             self.overdue.pop_front_if(is_served).or_else(|| self.patient.pop_front_if(is_served))
         {
-            match decide(step.settings, &*self.languages, &mut self.reader, &waiting.request, 0) {
+            let request = &waiting.request;
+            let evidence = Evidence::default();
+
+            match decide(step.settings, &*self.languages, &mut self.reader, request, evidence) {
                 Ok(decision) if !decision.records.is_empty() => self.changes.push_back(waiting),
                 decided => waiting.reply(step, decided.map(|it| it.answer)),
             }
@@ -195,19 +204,26 @@ impl Requests {
         waiting.reply(step, Err(error));
     }
 
-    fn skip_lost_ids(&mut self, now: Instant) {
-        if !self.reader.has_lost_ids() || !self.changes.is_empty() || now < self.next_skip {
+    /// Begins a change of the instance's own, if one of the two topics may lack the highest id.
+    fn reserve_ids(&mut self, now: Instant) {
+        let pause_ms = match self.reader.whole_state() {
+            Some(schemas) if schemas.highest_id() >= self.next_copied_id => COPY_MS,
+            None if self.reader.has_lost_ids() => SKIP_MS,
+            _ => return,
+        };
+        let is_early = self.reserved_at.is_some_and(|at| now < at.after_ms(pause_ms));
+        if is_early || !self.changes.is_empty() {
             return;
         }
 
         let request = Request {
-            route: Route::SkipIds,
+            route: Route::ReserveIds,
             query: Query::default(),
             rights: None,
             has_all_rights: true,
         };
         self.changes.push_back(Waiting { id: None, request, since: now, run: 0 });
-        self.next_skip = now.after_ms(SKIP_MS);
+        self.reserved_at = Some(now);
     }
 
     fn write_changes(&mut self, step: &mut Step<'_>) {
@@ -221,10 +237,9 @@ impl Requests {
                 Some(Err(writer.time_out(step, &self.reader)))
             } else {
                 let settings = step.settings;
-                let restored_at = writer.restored_at;
 
-                writer.advance(step, &mut self.reader, |reader| {
-                    decide(settings, &*self.languages, reader, &change.request, restored_at)
+                writer.advance(step, &mut self.reader, |reader, evidence| {
+                    decide(settings, &*self.languages, reader, &change.request, evidence)
                 })
             };
 
@@ -235,23 +250,31 @@ impl Requests {
 
     fn finish_change(&mut self, step: &mut Step<'_>, answer: Answer) {
         let change = self.changes.pop_front().expect("the writer has a change");
-        self.writer = None;
+        let denial = self.writer.take().and_then(|writer| writer.ids_denial);
 
-        if change.id.is_none() {
-            self.report_skip(step, &answer);
+        match &answer {
+            Ok(_) if denial.is_some() => self.report_reservation(step, denial),
+            Ok(_) => {
+                let highest = self.reader.schemas.highest_id();
+                self.next_copied_id = highest.saturating_add(SKIPPED_IDS / 2);
+                self.reservation_failure = None;
+            }
+            Err(error) if change.id.is_none() => {
+                self.report_reservation(step, Some(error.message.clone()));
+            }
+            Err(_) => {}
         }
         change.reply(step, answer);
     }
 
-    /// Logs each new reason why lost ids cannot be skipped. No request waits for that change.
-    fn report_skip(&mut self, step: &mut Step<'_>, answer: &Answer) {
-        let failure = answer.as_ref().err().map(|error| error.message.clone());
-
-        if let Some(why) = failure.as_ref().filter(|_| failure != self.skip_failure) {
-            let text = format!("the ids of lost schemas are not reserved yet: {why}");
+    /// Logs each new reason why ids cannot be reserved. No request fails for it.
+    fn report_reservation(&mut self, step: &mut Step<'_>, failure: Option<String>) {
+        if let Some(why) = failure.as_ref().filter(|_| failure != self.reservation_failure) {
+            let topic = &step.settings.topic;
+            let text = format!("ids are not yet protected against a loss of topic {topic}: {why}");
             step.out.push(Effect::Warn(text));
         }
-        self.skip_failure = failure;
+        self.reservation_failure = failure;
     }
 }
 
@@ -272,10 +295,10 @@ fn decide(
     languages: &dyn Languages,
     reader: &mut TopicReader,
     request: &Request,
-    restored_at: i64,
+    evidence: Evidence,
 ) -> Decided {
     let is_write_back = matches!(request.route, Route::WriteBack);
-    let is_skip = matches!(request.route, Route::SkipIds);
+    let is_skip = matches!(request.route, Route::ReserveIds);
     if let Some(earlier) = &mut reader.earlier {
         // The first records that are written hide the loss of the others. A shorter topic shows its
         // loss as it grows, unless a deposed leader has told its end.
@@ -285,7 +308,7 @@ fn decide(
     let earlier = reader.earlier.as_ref();
     let Some(kept) = earlier.filter(|_| !is_write_back && !is_skip) else {
         let view = view(settings, languages, &reader.schemas, request);
-        return api::decide(View { earlier, restored_at, ..view }, request);
+        return api::decide(View { earlier, evidence, ..view }, request);
     };
 
     match api::decide(view(settings, languages, &kept.schemas, request), request) {
@@ -304,7 +327,7 @@ fn view<'a>(
     View {
         schemas,
         earlier: None,
-        restored_at: 0,
+        evidence: Evidence::default(),
         languages,
         default_level: settings.default_level,
         topic: &settings.topic,

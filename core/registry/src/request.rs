@@ -57,8 +57,8 @@ pub(crate) enum Route {
     DeleteMode(Option<String>),
     /// Quipu's own: the instance writes to the topic what that has lost.
     WriteBack,
-    /// No client's: the instance skips the ids that the topic has lost.
-    SkipIds,
+    /// No client's: the instance stores the highest id where a topic lacks it.
+    ReserveIds,
 }
 
 #[derive(Clone, Copy, Debug)]

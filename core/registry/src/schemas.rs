@@ -328,6 +328,13 @@ impl StoredSchema {
     }
 }
 
+/// Returns the highest id that these records name, or 0.
+pub(crate) fn highest_id_in(records: &[NewRecord]) -> i32 {
+    let ids = records.iter().filter_map(|(_, value)| number(value.as_deref()?, "id").ok());
+
+    ids.max().unwrap_or(0)
+}
+
 fn highest_id_record(id: i32, is_sure: bool, restored_at: i64) -> NewRecord {
     Key::HighestId.with(&json!({ "id": id, "sure": is_sure, "restoredAt": restored_at }))
 }

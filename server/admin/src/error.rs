@@ -220,6 +220,32 @@ pub enum AdminError {
         end: i64,
     },
 
+    /// A record that a deletion by time would remove may be new.
+    #[error(
+        "{partition}: the age of the record at offset {offset} is unknown, since its timestamp \
+         {timestamp} is no time in milliseconds. Nothing was deleted; name an offset instead of a time"
+    )]
+    UnknownAge {
+        /// The partition.
+        partition: TopicPartition,
+        /// The offset of the record.
+        offset: i64,
+        /// Its timestamp, or -1.
+        timestamp: i64,
+    },
+
+    /// The leader has refused to send the last record that a deletion by time would remove.
+    #[error(
+        "{partition}: cannot check the age of its records, so nothing was deleted: {cause}{}",
+        needed_acl(.cause, "Read on the topic")
+    )]
+    AgeUnread {
+        /// The partition.
+        partition: TopicPartition,
+        /// The cause.
+        cause: BrokerError,
+    },
+
     /// Records cannot be deleted from a topic that is only compacted.
     #[error(
         "topic {topic} has cleanup.policy={policy}; records can be deleted only if that includes \
@@ -578,6 +604,7 @@ impl AdminError {
             | AdminError::TopicConfigs { cause, .. }
             | AdminError::Partition { cause, .. }
             | AdminError::Offsets { cause, .. }
+            | AdminError::AgeUnread { cause, .. }
             | AdminError::Group { cause, .. }
             | AdminError::GroupOffsets { cause, .. }
             | AdminError::Commit { cause, .. }

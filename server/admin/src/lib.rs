@@ -37,6 +37,7 @@ mod probe;
 pub mod production;
 pub mod quotas;
 pub mod reassignments;
+mod record_age;
 pub mod record_deletion;
 pub mod records;
 pub mod share_groups;

@@ -9,6 +9,7 @@ use crate::configs::{ResourceKind, describe_one};
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing, Partial};
 use crate::offsets::{END, START, chosen, offsets_at};
+use crate::record_age;
 use crate::topics;
 
 /// The first record that is kept.
@@ -16,7 +17,8 @@ use crate::topics;
 pub enum Before {
     /// The record with this offset.
     Offset(i64),
-    /// The first record at or after this time, in milliseconds since 1970.
+    /// The first record at or after this time, in milliseconds since 1970. The plan fails unless the
+    /// record before it has a timestamp that shows its age.
     Time(i64),
     /// The next record that is written.
     End,
@@ -48,7 +50,7 @@ pub async fn plan(
     // The ends are requested first, so that a record that arrives meanwhile is kept.
     let ends = offsets_at(cluster, &metadata, &partitions, END).await?;
     let times = match before {
-        Before::Time(at) => offsets_at(cluster, &metadata, &partitions, at).await?,
+        Before::Time(at) => offsets_at(cluster, &metadata, &partitions, at.max(0)).await?,
         _ => Default::default(),
     };
 
@@ -68,7 +70,13 @@ pub async fn plan(
         Ok(Deletion { partition, from, to: to.max(from) })
     };
 
-    partitions.into_iter().map(deletion).collect()
+    let plan = partitions.into_iter().map(deletion).collect::<Result<Vec<_>, _>>()?;
+    if let Before::Time(at) = before {
+        for Deletion { partition, from, to } in &plan {
+            record_age::check_older(cluster, &metadata, *partition, *from..*to, at).await?;
+        }
+    }
+    Ok(plan)
 }
 
 /// Fails if the topic's `cleanup.policy` forbids deletions. Brokers refuse them without a reason.

@@ -10,8 +10,8 @@ use crate::warning::warn;
 
 const INTERNAL: &str = "The cluster keeps the offsets of groups, the state of transactions and \
                         the schemas of records in its internal topics";
-/// The usual topic of every schema registry.
-const SCHEMAS: &str = "_schemas";
+/// The usual topic of every schema registry, and the one with its highest id.
+const OF_REGISTRY: [Option<&str>; 2] = [Some("_schemas"), Some("__schemas_ids")];
 
 /// Asks once if any of these topics is internal, and fails unless the answer is yes. Only warns if
 /// standard input is no terminal.
@@ -21,7 +21,8 @@ pub(crate) async fn before_deleting(
 ) -> Result<(), CommandError> {
     let found = cluster.metadata(Some(topics)).await?.topics;
     let existing = found.into_iter().filter(|topic| topic.error_code.is_none());
-    let internal = existing.filter(|it| it.is_internal || it.name.as_deref() == Some(SCHEMAS));
+    let internal =
+        existing.filter(|it| it.is_internal || OF_REGISTRY.contains(&it.name.as_deref()));
     let names: Vec<String> = internal.filter_map(|topic| topic.name).collect();
     if names.is_empty() {
         return Ok(());

@@ -103,7 +103,7 @@ impl Console {
     async fn sweep(self: Rc<Self>) {
         loop {
             sleep(SWEEP_INTERVAL).await;
-            self.sessions.end_expired();
+            self.sessions.sweep().await;
         }
     }
 
@@ -122,7 +122,7 @@ impl Console {
             return asset;
         }
 
-        let session = self.session(headers);
+        let session = self.session(headers).await;
         let permit = session.as_ref().map(|_| self.requests.try_acquire());
         if matches!(permit, Some(Err(_))) {
             let text = "The console is answering too many requests. Try again.";
@@ -169,10 +169,11 @@ impl Console {
         })
     }
 
-    fn session(&self, headers: &HeaderMap) -> Option<Rc<Session>> {
-        let personal =
-            || guards::cookies(headers, &self.cookie).find_map(|id| self.sessions.find(id));
-        self.shared.clone().or_else(personal)
+    async fn session(&self, headers: &HeaderMap) -> Option<Rc<Session>> {
+        match &self.shared {
+            Some(shared) => Some(shared.clone()),
+            None => self.sessions.find(guards::cookies(headers, &self.cookie)).await,
+        }
     }
 
     /// Shows the login form in place of any page, or takes it.

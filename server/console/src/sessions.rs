@@ -7,12 +7,14 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use base64ct::{Base64UrlUnpadded, Encoding};
+use futures::future::join_all;
 use quipu_client::ClientSettings;
 use quipu_transport::security::Security;
 use ring::rand::SystemRandom;
 use subtle::ConstantTimeEq;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_local;
+use tokio::time::timeout;
 
 use crate::cluster::client::Client;
 use crate::cluster::sampler;
@@ -25,6 +27,9 @@ const SESSIONS: usize = 32;
 /// How long a session lasts without a request, and at most.
 const IDLE_LIFE: Duration = Duration::from_secs(3_600);
 const LIFE: Duration = Duration::from_secs(12 * 3_600);
+/// How long a login counts before a broker is asked again, and the longest wait of a request for that.
+const LOGIN_LIFE: Duration = Duration::from_secs(5);
+const LOGIN_WAIT: Duration = Duration::from_secs(2);
 /// The most logins that are tried at once.
 const LOGINS_AT_ONCE: usize = 4;
 /// The most notices that a session keeps.
@@ -42,6 +47,8 @@ pub(crate) struct Session {
     pub(crate) decoder: Rc<Decoder>,
     began: Instant,
     last_used: Cell<Instant>,
+    /// When the last check of its login has ended.
+    checked: Cell<Instant>,
     /// What its last forms have done, each with the id that the next page's URL has. No text of a
     /// URL is ever shown as a notice.
     notices: RefCell<VecDeque<(String, String)>>,
@@ -80,6 +87,7 @@ impl Session {
             decoder,
             began: Instant::now(),
             last_used: Cell::new(Instant::now()),
+            checked: Cell::new(Instant::now()),
             notices: RefCell::default(),
         })
     }
@@ -96,6 +104,20 @@ impl Session {
 
     pub(crate) fn notice(&self, id: &str) -> Option<String> {
         self.notices.borrow().iter().find(|(known, _)| known == id).map(|(_, text)| text.clone())
+    }
+
+    /// Asks a broker whether it still accepts the login. While none answers, the session goes on: it
+    /// is needed most when the cluster is in trouble.
+    async fn check_login(self: Rc<Self>) {
+        if self.checked.get().elapsed() < LOGIN_LIFE {
+            return;
+        }
+
+        // A slow refusal still ends the session, for the next request.
+        let cluster = self.cluster.clone();
+        let login = spawn_local(async move { cluster.client.repeat_login().await });
+        let _ = timeout(LOGIN_WAIT, login).await;
+        self.checked.set(Instant::now());
     }
 
     fn has_expired(&self) -> bool {
@@ -139,20 +161,35 @@ impl Sessions {
         Ok(session)
     }
 
-    /// Returns the session with this id, and notes that it is used.
-    pub(crate) fn find(&self, id: &str) -> Option<Rc<Session>> {
+    /// Returns the session with one of these ids, unless it has ended, and notes that it is used.
+    pub(crate) async fn find<'a>(
+        &self,
+        mut ids: impl Iterator<Item = &'a str>,
+    ) -> Option<Rc<Session>> {
+        let with_id = |id: &str| self.open.borrow().iter().find(|it| is_same(id, &it.id)).cloned();
+        let session = ids.find_map(with_id)?;
+
+        session.clone().check_login().await;
         self.end_expired();
-        let session = self.open.borrow().iter().find(|it| is_same(id, &it.id)).cloned()?;
+        let session = with_id(&session.id)?;
 
         session.last_used.set(Instant::now());
         Some(session)
+    }
+
+    /// Ends the sessions that have expired, or whose logins are refused by now.
+    pub(crate) async fn sweep(&self) {
+        let open = self.open.borrow().clone();
+
+        join_all(open.into_iter().map(Session::check_login)).await;
+        self.end_expired();
     }
 
     pub(crate) fn end(&self, session: &Rc<Session>) {
         self.open.borrow_mut().retain(|other| !Rc::ptr_eq(other, session));
     }
 
-    pub(crate) fn end_expired(&self) {
+    fn end_expired(&self) {
         self.open.borrow_mut().retain(|session| !session.has_expired());
     }
 }

@@ -6,15 +6,14 @@ use std::ffi::OsString;
 use clap::Args;
 use quipu_cli::remote::put;
 use quipu_cli::settings::is_of_a_service;
-use quipu_security::dynamic_stores::DynamicStores;
-use quipu_security::settings::SecuritySettings;
-use quipu_security::{CONSOLE_LISTENER, of_http};
 
 use super::web_service::{Brokers, TlsFlags, run_until_signal};
 use crate::console::error::ConsoleError;
 use crate::console::flags::ConsoleFlags;
-use crate::console::names::{ALLOW_ANONYMOUS, DEFAULT_ADDRESS, LISTEN, PREFIX, URL};
+use crate::console::names::{ALLOW_ANONYMOUS, CONSOLE, DEFAULT_ADDRESS, LISTEN, PREFIX, URL};
 use crate::console::plan::ConsolePlan;
+use crate::web_service::own_listener::ServiceClient;
+use crate::web_service::tls;
 
 // No doc comment: clap would show it as the description of the command.
 #[derive(Args, Debug)]
@@ -59,16 +58,13 @@ impl ConsoleArgs {
         ]);
         settings.extend(self.console_flags.given().map(|given| (given.name, given.value)));
 
-        let tls = self.tls.stores()?.map(|stores| {
-            of_http(CONSOLE_LISTENER, &SecuritySettings::new(&stores), &DynamicStores::default())
-        });
-        let tls = tls.transpose().map_err(ConsoleError::Tls)?;
-        check_variables(std::env::vars_os(), tls.is_some())?;
+        let tls = tls::load(CONSOLE, self.tls.stores()?.as_ref())?;
+        check_variables(std::env::vars_os(), tls.acceptor.is_some())?;
         if let Some(name) = properties.0.keys().find(|name| name.starts_with(PREFIX)) {
             return Err(ConsoleError::OnlyOfBrokers(name.clone()));
         }
 
-        let plan = ConsolePlan::new(&settings, bootstrap, &properties, tls.unwrap_or_default())?;
+        let plan = ConsolePlan::new(&settings, ServiceClient::new(bootstrap, properties), tls)?;
         let console = plan.bind()?;
         let start = || console.start().map(|url| put(format_args!("console     {url}")));
 

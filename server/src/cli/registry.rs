@@ -7,15 +7,16 @@ use clap::Args;
 use quipu_cli::remote::put;
 use quipu_cli::schema::location::DEFAULT_ADDRESS;
 use quipu_cli::settings::is_of_a_service;
-use quipu_security::dynamic_stores::DynamicStores;
-use quipu_security::settings::SecuritySettings;
-use quipu_security::{REGISTRY_LISTENER, of_http};
 
 use super::web_service::{Brokers, TlsFlags, run_until_signal};
 use crate::registry::error::RegistryError;
 use crate::registry::image_variables::{self, OwnProcess};
-use crate::registry::names::{ALLOW_ANONYMOUS, COMPATIBILITY, FOREIGN_GROUP, LISTEN, TOPIC};
+use crate::registry::names::{
+    ALLOW_ANONYMOUS, COMPATIBILITY, FOREIGN_GROUP, LISTEN, REGISTRY, TOPIC,
+};
 use crate::registry::plan::RegistryPlan;
+use crate::web_service::own_listener::ServiceClient;
+use crate::web_service::tls;
 
 // No doc comment: clap would show it as the description of the command.
 #[derive(Args, Debug)]
@@ -83,12 +84,10 @@ pub(crate) fn run_as_image() -> Result<(), RegistryError> {
 
 fn serve(process: OwnProcess) -> Result<(), RegistryError> {
     let OwnProcess { settings, bootstrap, properties, tls } = process;
-    let tls = tls.map(|stores| {
-        of_http(REGISTRY_LISTENER, &SecuritySettings::new(&stores), &DynamicStores::default())
-    });
-    let tls = tls.transpose().map_err(RegistryError::Tls)?.unwrap_or_default();
+    let tls = tls::load(REGISTRY, tls.as_ref())?;
+    let client = ServiceClient::new(bootstrap, properties);
 
-    let registry = RegistryPlan::new(&settings, bootstrap, &properties, tls)?.bind()?;
+    let registry = RegistryPlan::new(&settings, client, tls)?.bind()?;
     let start = || registry.start().map(|it| put(format_args!("registry    {}", it.url)));
     run_until_signal(start, RegistryError::Thread)
 }

@@ -1,13 +1,8 @@
 //! The checked settings of a console, its port, and its start.
 
-use std::collections::BTreeMap;
-use std::io;
-use std::net::TcpListener;
-
 use quipu_base::config::value_validation::words;
 use quipu_cli::client_file::Properties;
 use quipu_cli::schema::location;
-use quipu_client::Address;
 use quipu_console::options::{Access, ConsoleOptions};
 use quipu_console::processes::Processes;
 use quipu_http::url::HttpUrl;
@@ -17,53 +12,40 @@ use quipu_transport::security::Security;
 
 use super::error::ConsoleError;
 use super::logins::access;
-use super::names::{ALLOW_ANONYMOUS, LISTEN, READ_ONLY, SCHEMA_REGISTRY, URL};
-use crate::addresses;
-use crate::endpoint::{Endpoint, is_bare};
+use super::names::{CONSOLE, READ_ONLY, SCHEMA_REGISTRY, URL};
+use crate::endpoint::Endpoint;
 use crate::registry::running::RunningRegistry;
+use crate::web_service::own_listener::ServiceClient;
+use crate::web_service::port::{BoundPort, Guards, IfTaken, Port};
+use crate::web_service::service::{ServiceSettings, is_true, value_of};
 
 /// A console that has no port yet.
 pub(crate) struct ConsolePlan {
-    listen: Endpoint,
-    allows_anonymous: bool,
+    port: Port,
+    client: ServiceClient,
+    /// They get the brokers at the start, when the port of each listener is known.
     options: ConsoleOptions,
-    /// The properties of its Kafka client.
-    properties: Properties,
-    /// The listener of this broker that it connects to.
-    listener: Option<String>,
 }
 
 /// A console that has its port, and does not answer yet.
 pub(crate) struct BoundConsole {
     plan: ConsolePlan,
-    sockets: Vec<TcpListener>,
-}
-
-/// Returns a setting, unless it is empty.
-pub(crate) fn value_of<'a>(settings: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
-    settings.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
-}
-
-pub(crate) fn is_true(settings: &BTreeMap<String, String>, name: &str) -> bool {
-    value_of(settings, name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    port: BoundPort,
 }
 
 impl ConsolePlan {
-    /// `properties` are those of its Kafka client, and `tls` is its own.
+    /// `tls` is its own.
     pub(crate) fn new(
-        settings: &BTreeMap<String, String>,
-        bootstrap: Vec<Address>,
-        properties: &Properties,
+        settings: &ServiceSettings,
+        client: ServiceClient,
         tls: Security,
     ) -> Result<ConsolePlan, ConsoleError> {
-        let listen = value_of(settings, LISTEN).unwrap_or_default();
-        if is_bare(listen) {
-            return Err(ConsoleError::WithoutPort(listen.to_owned()));
-        }
+        let port = Port::new(CONSOLE, settings)?;
+        let properties = &client.properties;
 
         let urls = words(value_of(settings, URL).unwrap_or_default()).map(|text| url(URL, text));
         let options = ConsoleOptions {
-            bootstrap,
+            bootstrap: Vec::new(),
             client_id: value_of(&properties.0, "client.id").unwrap_or("quipu-console").to_owned(),
             access: access(&SecuritySettings::new(&properties.0))?,
             tls: tls.acceptor,
@@ -73,73 +55,38 @@ impl ConsolePlan {
             processes: None,
         };
 
-        Ok(ConsolePlan {
-            listen: Endpoint::parse(listen)?,
-            allows_anonymous: is_true(settings, ALLOW_ANONYMOUS),
-            options,
-            properties: properties.clone(),
-            listener: None,
-        })
-    }
-
-    pub(super) fn through(self, listener: &str) -> ConsolePlan {
-        ConsolePlan { listener: Some(listener.to_owned()), ..self }
+        Ok(ConsolePlan { port, client, options })
     }
 
     pub(crate) fn bind(self) -> Result<BoundConsole, ConsoleError> {
-        Ok(BoundConsole { sockets: self.sockets()?, plan: self })
+        self.bind_or(IfTaken::Fail)
     }
 
-    /// Does the same, but lets the system choose a port if its own is taken. Returns that address too.
-    pub(crate) fn bind_anywhere(
-        mut self,
-    ) -> Result<(BoundConsole, Option<Endpoint>), ConsoleError> {
-        match self.sockets() {
-            Err(ConsoleError::Listen { endpoint, cause })
-                if cause.kind() == io::ErrorKind::AddrInUse =>
-            {
-                self.listen.port = 0;
-                Ok((self.bind()?, Some(endpoint)))
-            }
-            sockets => Ok((BoundConsole { sockets: sockets?, plan: self }, None)),
-        }
-    }
+    pub(crate) fn bind_or(self, if_taken: IfTaken) -> Result<BoundConsole, ConsoleError> {
+        let ConsoleOptions { access, tls, urls, .. } = &self.options;
+        let guards = Guards {
+            has_logins: matches!(access, Access::Personal(_)),
+            has_tls: tls.is_some() || urls.iter().any(|url| url.is_https),
+        };
 
-    fn sockets(&self) -> Result<Vec<TcpListener>, ConsoleError> {
-        let addresses = addresses::of(&self.listen)?;
-        let is_loopback = addresses.iter().all(|at| at.ip().to_canonical().is_loopback());
-        let has_logins = matches!(self.options.access, Access::Personal(_));
-        if !is_loopback && !has_logins && !self.allows_anonymous {
-            return Err(ConsoleError::Anonymous(self.listen.clone()));
-        }
-
-        let has_tls =
-            self.options.tls.is_some() || self.options.urls.iter().any(|url| url.is_https);
-        if !is_loopback && has_logins && !has_tls {
-            tracing::warn!(
-                address = %self.listen,
-                "the console at {} takes passwords without TLS; see docs/guides/console.md",
-                self.listen
-            );
-        }
-
-        let sockets: io::Result<_> = addresses.into_iter().map(quipu_net::listen).collect();
-        sockets.map_err(|cause| ConsoleError::Listen { endpoint: self.listen.clone(), cause })
+        Ok(BoundConsole { port: self.port.bind(guards, if_taken)?, plan: self })
     }
 }
 
 impl BoundConsole {
+    /// Returns the address that was asked for, if it was taken.
+    pub(crate) fn taken(&self) -> Option<&Endpoint> {
+        self.port.taken.as_ref()
+    }
+
     /// Takes the port that a listener has got, which the system may have chosen.
     pub(crate) fn listener_is_at(&mut self, name: &str, port: u16) {
-        if self.plan.listener.as_deref() == Some(name) {
-            let unknown = self.plan.options.bootstrap.iter_mut().filter(|at| at.port == 0);
-            unknown.for_each(|at| at.port = port);
-        }
+        self.plan.client.listener_is_at(name, port);
     }
 
     /// Lets the console use the registry of its own process, unless another one was named.
     pub(crate) fn offer(&mut self, registry: &RunningRegistry) -> Result<(), ConsoleError> {
-        let ConsolePlan { options, properties, .. } = &mut self.plan;
+        let ConsolePlan { options, client: ServiceClient { properties, .. }, .. } = &mut self.plan;
         if options.schema_registry.is_some() {
             return Ok(());
         }
@@ -158,15 +105,13 @@ impl BoundConsole {
 
     /// Starts to answer. Returns the URL to open.
     pub(crate) fn start(self) -> Result<String, ConsoleError> {
-        let ConsolePlan { listen, mut options, .. } = self.plan;
-        let port = self.sockets[0].local_addr().map_err(ConsoleError::Thread)?.port();
-        let host = if listen.is_wildcard() { "localhost".to_owned() } else { listen.host.clone() };
-        let own = Endpoint { host, port, ..listen };
-        let own = format!("http{}://{own}/", if options.tls.is_some() { "s" } else { "" });
+        let ConsolePlan { client, mut options, .. } = self.plan;
+        let own = format!("{}/", self.port.url(options.tls.is_some()));
+        options.bootstrap = client.bootstrap;
 
         // The name in the address is one that the operator has chosen.
         options.urls.extend(own.parse::<HttpUrl>());
-        quipu_console::start(self.sockets, options).map_err(ConsoleError::Thread)?;
+        quipu_console::start(self.port.sockets, options).map_err(ConsoleError::Thread)?;
         Ok(own)
     }
 }
@@ -177,7 +122,7 @@ fn url(name: &'static str, text: &str) -> Result<HttpUrl, ConsoleError> {
 
 /// Returns the registry. Its login and its TLS are in the client's properties, under Confluent's names.
 fn schema_registry(
-    settings: &BTreeMap<String, String>,
+    settings: &ServiceSettings,
     properties: &Properties,
 ) -> Result<Option<SchemaRegistry>, ConsoleError> {
     let named = match value_of(settings, SCHEMA_REGISTRY) {

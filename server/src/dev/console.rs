@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 
 use quipu_base::config::value_validation::words;
 use quipu_cli::settings::{from_environment, from_sets, merge};
-use quipu_security::dynamic_stores::DynamicStores;
-use quipu_security::error::SecurityError;
-use quipu_security::settings::{Protocol, SecuritySettings};
-use quipu_security::{CONSOLE_LISTENER, of_http};
+use quipu_security::settings::Protocol;
 use quipu_transport::security::Security;
 
 use super::error::DevError;
@@ -16,10 +13,14 @@ use super::flags::DevArgs;
 use super::layout::Layout;
 use super::terminal::{Stream, say};
 use crate::console::error::ConsoleError;
-use crate::console::names::{DEFAULT_ADDRESS, LISTEN, PREFIX, TLS};
-use crate::console::own_listener::{self, OwnListener};
-use crate::console::plan::{BoundConsole, is_true, value_of};
+use crate::console::names::{CONSOLE, DEFAULT_ADDRESS, LISTEN, PREFIX};
+use crate::console::plan::{BoundConsole, ConsolePlan};
 use crate::registry::names::PREFIX as OF_REGISTRY;
+use crate::web_service::error::ServiceError;
+use crate::web_service::own_listener::{OwnListener, ServiceClient};
+use crate::web_service::port::IfTaken;
+use crate::web_service::service::{Service, is_true, value_of};
+use crate::web_service::tls;
 
 /// The address that turns the console or the registry off.
 pub(super) const OFF: &str = "off";
@@ -49,26 +50,24 @@ fn take_port(
     settings: &BTreeMap<String, String>,
     layout: &Layout,
 ) -> Result<BoundConsole, ConsoleError> {
-    let tls = own_tls(settings, TLS, CONSOLE_LISTENER).map_err(ConsoleError::Tls)?;
-    let plan = own_listener::plan(settings, &[listener(settings, layout)?], tls)?;
+    let (client, tls) = client_and_tls(CONSOLE, settings, layout)?;
 
-    let (console, taken) = plan.bind_anywhere()?;
-    if let Some(taken) = taken {
+    let console = ConsolePlan::new(settings, client, tls)?.bind_or(IfTaken::Move)?;
+    if let Some(taken) = console.taken() {
         say(Stream::Error, &format!("{taken} is taken, so the console uses another port"));
     }
     Ok(console)
 }
 
-/// Returns the TLS of the console or the registry, if the config `switch` asks for it.
-pub(super) fn own_tls(
+/// Returns the Kafka client of the console or the registry, and its own TLS.
+pub(super) fn client_and_tls(
+    of: &'static Service,
     settings: &BTreeMap<String, String>,
-    switch: &str,
-    listener: &str,
-) -> Result<Security, SecurityError> {
-    match is_true(settings, switch) {
-        true => of_http(listener, &SecuritySettings::new(settings), &DynamicStores::default()),
-        false => Ok(Security::default()),
-    }
+    layout: &Layout,
+) -> Result<(ServiceClient, Security), ConsoleError> {
+    let tls = tls::load(of, is_true(settings, of.configs.tls).then_some(settings))?;
+
+    Ok((ServiceClient::of_broker(of, settings, &[listener(of, settings, layout)?])?, tls))
 }
 
 /// Returns the settings of the environment and the flags. Those of the console and the registry are
@@ -91,7 +90,8 @@ pub(super) fn settings(args: &DevArgs) -> Result<BTreeMap<String, String>, DevEr
 }
 
 /// Returns the one listener that all brokers have.
-pub(super) fn listener(
+fn listener(
+    of: &'static Service,
     settings: &BTreeMap<String, String>,
     layout: &Layout,
 ) -> Result<OwnListener, ConsoleError> {
@@ -103,5 +103,8 @@ pub(super) fn listener(
         .filter(|(name, _)| name.trim().eq_ignore_ascii_case(NAME));
     let protocol = Protocol::parse(mapped.last().map_or(NAME, |(_, protocol)| protocol.trim()))?;
 
-    Ok(OwnListener { name: NAME.into(), protocol, addresses: layout.client_addresses()? })
+    let addresses =
+        layout.client_addresses().map_err(|cause| ServiceError::Address { of, cause })?;
+
+    Ok(OwnListener { name: NAME.into(), protocol, addresses })
 }

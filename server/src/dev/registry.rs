@@ -1,17 +1,15 @@
 //! The schema registry of `quipu dev`. It runs in the parent process, so it stays when brokers are killed.
 
 use quipu_cli::schema::location::DEFAULT_ADDRESS;
-use quipu_security::REGISTRY_LISTENER;
 
-use super::console::{OFF, listener, own_tls, settings};
+use super::console::{OFF, client_and_tls, settings};
 use super::error::DevError;
 use super::flags::DevArgs;
 use super::layout::Layout;
 use super::terminal::{Stream, say};
-use crate::console::plan::value_of;
-use crate::registry::error::RegistryError;
-use crate::registry::names::{LISTEN, PREFIX, TLS};
+use crate::registry::names::{LISTEN, PREFIX, REGISTRY};
 use crate::registry::plan::{BoundRegistry, RegistryPlan};
+use crate::web_service::service::value_of;
 
 /// The address beside an ephemeral cluster, of which many may run at once.
 const ANY_PORT: &str = "127.0.0.1:0";
@@ -31,10 +29,9 @@ pub(super) fn bind(args: &DevArgs, layout: &Layout) -> Result<Option<BoundRegist
     }
 
     let take_port = || -> Result<BoundRegistry, DevError> {
-        let tls = own_tls(&settings, TLS, REGISTRY_LISTENER).map_err(RegistryError::Tls)?;
-        let plan = RegistryPlan::of_broker(&settings, &[listener(&settings, layout)?], tls)?;
+        let (client, tls) = client_and_tls(REGISTRY, &settings, layout)?;
 
-        Ok(plan.bind_for_tests()?)
+        Ok(RegistryPlan::new(&settings, client, tls)?.bind_for_tests()?)
     };
     match take_port() {
         Err(why) if !is_asked_for => {

@@ -11,9 +11,10 @@ use quipu_protocol::ids::ProducerId;
 use quipu_protocol::record::batch::Batch;
 use quipu_protocol::record::control::{Marker, Outcome};
 use quipu_protocol::record::iter::Records;
-use quipu_storage::{kept, names};
+use quipu_storage::kept;
 
 use super::batches::{self, MAX_BATCH_BYTES};
+use super::topic;
 
 /// What was not printed.
 #[derive(Debug, Default)]
@@ -26,9 +27,8 @@ pub(super) struct LeftOut {
 /// Prints the records of a file, or of the segments and tails in a directory.
 pub(super) fn print(path: &Path, with_uncommitted: bool) -> io::Result<LeftOut> {
     let path = path.canonicalize()?;
-    let mut dirs = path.ancestors().take(2).filter_map(|dir| dir.file_name()?.to_str());
     let partition =
-        dirs.find_map(names::partition_of).map(|(topic, index)| TopicPartition::new(topic, index));
+        topic::partition_of(&path).map(|(topic, index)| TopicPartition::new(topic, index));
 
     let mut out = BufWriter::new(io::stdout().lock());
     let mut left_out = LeftOut::default();

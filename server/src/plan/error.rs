@@ -11,6 +11,7 @@ use quipu_security::error::SecurityError;
 use crate::console::error::ConsoleError;
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::registry::error::RegistryError;
+use crate::web_service::error::ServiceError;
 
 /// The reason why settings do not make a broker.
 #[derive(Debug, thiserror::Error)]
@@ -119,16 +120,12 @@ pub(crate) enum PlanError {
     Console(#[from] ConsoleError),
     #[error(transparent)]
     Registry(#[from] RegistryError),
+    #[error(transparent)]
+    Service(#[from] ServiceError),
     #[error("quipu.http.tls: {cause}")]
     HttpTls { cause: SecurityError },
     #[error("{setting} is for the HTTP endpoint, which has no TLS: set quipu.http.tls=true")]
     HttpWithoutTls { setting: String },
-    #[error("{setting} is for the console, which has no TLS: set quipu.console.tls=true")]
-    ConsoleWithoutTls { setting: String },
-    #[error(
-        "{setting} is for the schema registry, which has no TLS: set quipu.schema.registry.tls=true"
-    )]
-    RegistryWithoutTls { setting: String },
     #[error("listener {name}://{at}: {cause}")]
     Listener { name: String, at: Endpoint, cause: Box<PlanError> },
     #[error("TLS between nodes: {cause}")]

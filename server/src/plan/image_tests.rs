@@ -74,6 +74,30 @@ fn only_voter_is_open_to_brokers_unless_it_is_at_localhost() {
 }
 
 #[test]
+fn sole_controller_opens_its_port_unless_that_is_useless_or_unsafe() {
+    let used = tempfile::tempdir().unwrap();
+    std::fs::write(used.path().join("meta.properties"), "").unwrap();
+    let has_run_alone = format!("KAFKA_LOG_DIRS={}", used.path().display());
+    let port = |more: &str| {
+        let combined = "KAFKA_PROCESS_ROLES=broker,controller KAFKA_CONTROLLER_LISTENER_NAMES=C
+            KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9093 KAFKA_LISTENERS=PLAINTEXT://a:1,C://a:9093";
+        let plan = draft(&format!("{combined} {more}")).unwrap().plan(None).unwrap();
+        plan.peer_listen.map(|at| at.port)
+    };
+
+    assert_eq!(port(""), Some(9093));
+    for exception in [
+        "QUIPU_CONTAINER=1",
+        "KAFKA_AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=C:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT",
+        &has_run_alone,
+    ] {
+        assert_eq!(port(exception), None, "{exception}");
+        assert_eq!(port(&format!("{exception} QUIPU_PEER_TLS=off")), Some(9093), "{exception}");
+    }
+}
+
+#[test]
 fn variables_of_the_jvm_and_kubernetes_are_no_settings() {
     let plan = plan(
         "KAFKA_OPTS=-Da KAFKA_HEAP_OPTS=-Xmx1g KAFKA_JMX_PORT=9101 KAFKA_LOG4J_ROOT_LOGLEVEL=WARN

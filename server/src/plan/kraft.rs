@@ -28,10 +28,14 @@ pub(super) enum Quorum {
 
 /// Reads Kafka's settings. `by_variable` tells whether they come from the environment of an image.
 ///
-/// A single voter mostly means a single broker, which starts faster and opens no port for others.
-/// In a file it always does if the voter is this node or on this machine, as in Kafka's sample
-/// files. A node with only the role of a broker joins that voter.
-pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum, PlanError> {
+/// A single voter is a cluster if it `takes_brokers`. Otherwise it mostly means a single broker, which
+/// opens no port for others. In a file it always does if the voter is this node or on this machine.
+/// A node with only the role of a broker joins that voter.
+pub(super) fn quorum(
+    config: &BrokerConfig,
+    by_variable: bool,
+    takes_brokers: bool,
+) -> Result<Quorum, PlanError> {
     let list = |name| words(config.settings().get(name).unwrap_or_default()).collect::<Vec<_>>();
     let voters = list(VOTERS);
     let servers = list(SERVERS);
@@ -49,8 +53,11 @@ pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum,
             let (id, address) = only.split_once('@').unwrap_or((only, ""));
             let is_own = id == config.node_id.to_string();
             let is_here = is_loopback(address);
-            if by_variable { is_own && is_here } else { is_own || is_here }
+            let is_single = if by_variable { is_own && is_here } else { is_own || is_here };
+
+            is_single && !(is_own && takes_brokers)
         }
+        ([], [only]) if takes_brokers && is_own_port(config.settings(), only) => false,
         ([], [only]) => !by_variable || is_loopback(only) && is_own_port(config.settings(), only),
         _ => false,
     };
@@ -86,6 +93,23 @@ pub(super) fn is_loopback(address: &str) -> bool {
 fn is_own_port(settings: &Settings, address: &str) -> bool {
     let own = listeners::of_controller(settings).ok().flatten();
     own.is_some_and(|own| address.ends_with(&format!(":{}", own.listen.port)))
+}
+
+/// Returns whether the node has the role of a controller, and a port for that.
+pub(super) fn is_controller(settings: &Settings) -> bool {
+    let listener = listeners::of_controller(settings).ok().flatten();
+
+    words(settings.get("process.roles").unwrap_or_default()).any(|role| role == "controller")
+        && listener.is_some_and(|it| it.listen.port != 0)
+}
+
+/// Returns whether all voters are named by a loopback address.
+pub(super) fn is_on_loopback(settings: &Settings) -> bool {
+    let mut all = [VOTERS, SERVERS]
+        .into_iter()
+        .flat_map(|name| words(settings.get(name).unwrap_or_default()));
+
+    all.all(|voter| is_loopback(voter.split_once('@').map_or(voter, |(_, address)| address)))
 }
 
 pub(super) fn may_vote(settings: &Settings) -> bool {

@@ -20,6 +20,11 @@ pub(super) fn has_run_alone(settings: &Settings) -> bool {
         .is_ok_and(|dir| dir.join("meta.properties").exists() && !voter_search::is_stored(&dir))
 }
 
+/// Returns whether the data directory has been used with the voters of Kafka's settings.
+pub(super) fn has_joined(settings: &Settings) -> bool {
+    data_dir(settings).is_ok_and(|dir| voter_search::is_stored(&dir))
+}
+
 /// Refuses the first start of a broker that expects ZooKeeper to bring it together with others.
 pub(super) fn check_zookeeper(settings: &Settings) -> Result<(), PlanError> {
     let count = |name: &str| settings.get(name).and_then(|value| value.parse::<i64>().ok());

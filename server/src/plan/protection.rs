@@ -189,7 +189,7 @@ pub(super) fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, 
 ///
 /// One link carries what Kafka sends over its controller listener and its inter-broker listener. So
 /// it is secured if either of them is. If no listener is the inter-broker one, all count.
-fn between_nodes<'a>(
+pub(super) fn between_nodes<'a>(
     settings: &'a Settings,
     listeners: &[Listener],
 ) -> Result<(String, &'a str), PlanError> {

@@ -56,7 +56,7 @@ fn wildcard_listener_needs_an_advertised_address() {
 fn kafkas_sample_file_needs_only_an_address() {
     let sample = [
         ("process.roles", "broker,controller"),
-        ("controller.quorum.bootstrap.servers", "localhost:9093"),
+        ("controller.quorum.voters", "1@localhost:9093"),
         ("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093"),
         ("advertised.listeners", "PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093"),
         ("controller.listener.names", "CONTROLLER"),

@@ -1,58 +1,41 @@
 //! The console and the schema registry of `quipu serve`, and the listeners to which they connect.
 
-use std::collections::BTreeMap;
-
 use quipu_base::config::{BrokerConfig, Settings};
 use quipu_cli::settings::Given;
 use quipu_security::settings::SecuritySettings;
-use quipu_security::{CONSOLE_LISTENER, REGISTRY_LISTENER};
+use quipu_transport::security::Security;
 
 use super::error::PlanError;
 use super::listeners::{self, Listener};
 use super::protection::{Protection, asks_for_https, protocol};
-use crate::console::error::ConsoleError;
-use crate::console::own_listener::{self, OwnListener};
-use crate::console::plan::{ConsolePlan, is_true, value_of};
-use crate::registry::error::RegistryError;
-use crate::registry::plan::RegistryPlan;
-use crate::{console, registry};
+use crate::web_service::error::ServiceError;
+use crate::web_service::own_listener::{OwnListener, ServiceClient};
+use crate::web_service::service::{Service, ServiceSettings, is_true, value_of};
 
-/// Returns the console, if the settings ask for one.
-pub(super) fn plan_console(
+/// Returns the plan of a service, if the settings give it an address.
+pub(super) fn plan<P, E: Into<PlanError>>(
+    of: &'static Service,
+    new: fn(&ServiceSettings, ServiceClient, Security) -> Result<P, E>,
     settings: &Settings,
     layers: &[Vec<Given>],
     protection: &mut Protection,
-) -> Result<Option<ConsolePlan>, PlanError> {
-    let Some(all) = given_with(layers, console::names::LISTEN) else { return Ok(None) };
+) -> Result<Option<P>, PlanError> {
+    let all = layers.iter().flatten().map(|it| (it.name.clone(), it.value.clone())).collect();
+    if value_of(&all, of.configs.listen).is_none() {
+        return Ok(None);
+    }
 
-    let tls = if is_true(&all, console::names::TLS) {
-        let secured = protection.secure_web_port(CONSOLE_LISTENER, &SecuritySettings::new(&all));
-        secured.map_err(ConsoleError::Tls)?
-    } else if let Some(setting) = asks_for_https(settings, layers, CONSOLE_LISTENER) {
-        return Err(PlanError::ConsoleWithoutTls { setting });
+    let tls = if is_true(&all, of.configs.tls) {
+        let secured = protection.secure_web_port(of.tls_listener, &SecuritySettings::new(&all));
+        secured.map_err(|cause| ServiceError::Tls { of, cause })?
+    } else if let Some(setting) = asks_for_https(settings, layers, of.tls_listener) {
+        return Err(ServiceError::WithoutTls { of, setting }.into());
     } else {
-        Default::default()
+        Security::default()
     };
-    Ok(Some(own_listener::plan(&all, &own_listeners(settings)?, tls)?))
-}
 
-/// Returns the registry, if the settings ask for one.
-pub(super) fn plan_registry(
-    settings: &Settings,
-    layers: &[Vec<Given>],
-    protection: &mut Protection,
-) -> Result<Option<RegistryPlan>, PlanError> {
-    let Some(all) = given_with(layers, registry::names::LISTEN) else { return Ok(None) };
-
-    let tls = if is_true(&all, registry::names::TLS) {
-        let secured = protection.secure_web_port(REGISTRY_LISTENER, &SecuritySettings::new(&all));
-        secured.map_err(RegistryError::Tls)?
-    } else if let Some(setting) = asks_for_https(settings, layers, REGISTRY_LISTENER) {
-        return Err(PlanError::RegistryWithoutTls { setting });
-    } else {
-        Default::default()
-    };
-    Ok(Some(RegistryPlan::of_broker(&all, &own_listeners(settings)?, tls)?))
+    let client = ServiceClient::of_broker(of, &all, &own_listeners(settings)?)?;
+    new(&all, client, tls).map(Some).map_err(Into::into)
 }
 
 /// Returns the settings of a service that is off, apart from its empty address.
@@ -60,13 +43,6 @@ pub(super) fn unused_settings(settings: &Settings, prefix: &str) -> impl Iterato
     let names = settings.fixed().map(|(name, _)| name.to_string());
 
     names.filter(move |name| name.strip_prefix(prefix).is_some_and(|rest| rest != "listen"))
-}
-
-/// Returns all given settings, if they include the address of a service.
-fn given_with(layers: &[Vec<Given>], listen: &str) -> Option<BTreeMap<String, String>> {
-    let all = layers.iter().flatten().map(|it| (it.name.clone(), it.value.clone())).collect();
-
-    value_of(&all, listen).is_some().then_some(all)
 }
 
 /// Returns the listeners, first the one that brokers use: its addresses work from this machine.

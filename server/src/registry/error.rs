@@ -8,41 +8,21 @@ use quipu_cli::signals::SignalError;
 use quipu_client::Address;
 use quipu_security::error::SecurityError;
 
-use super::names::{ALLOW_ANONYMOUS, CLIENT_CONFIG, COMPATIBILITY, LISTEN, TOPIC};
-use crate::addresses::ResolveError;
+use super::names::{CLIENT_CONFIG, COMPATIBILITY, TOPIC};
 use crate::console::error::PemError;
-use crate::endpoint::{Endpoint, EndpointError};
 use crate::logs::LogError;
+use crate::web_service::error::ServiceError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RegistryError {
-    #[error("the schema registry's address '{0}' has no port; write {0}:8081")]
-    WithoutPort(String),
-    #[error("the schema registry's address: {0}")]
-    Address(#[from] EndpointError),
-    #[error(
-        "the schema registry has no logins, since it connects to the brokers without SASL. So \
-         whoever reaches {0} could read, add and delete schemas. Use 127.0.0.1 or a listener with \
-         SASL, or accept that with {ALLOW_ANONYMOUS}=true (--allow-anonymous of `quipu schema-registry`)"
-    )]
-    Anonymous(Endpoint),
-    #[error(
-        "cannot serve the schema registry at {endpoint}: {cause}; choose another address ({LISTEN})"
-    )]
-    Listen { endpoint: Endpoint, cause: io::Error },
+    #[error(transparent)]
+    Service(#[from] ServiceError),
     #[error(
         "{COMPATIBILITY}: '{0}' is not NONE, or BACKWARD, FORWARD or FULL with or without _TRANSITIVE"
     )]
     Level(String),
     #[error("{TOPIC}: {0}")]
     Topic(String),
-    #[error(
-        "the schema registry needs a listener for clients, which this node lacks; name other \
-         brokers as bootstrap.servers in {CLIENT_CONFIG}"
-    )]
-    NoListener,
-    #[error("{CLIENT_CONFIG}: {0}")]
-    ClientConfig(String),
     #[error(
         "the schema registry cannot connect to brokers with these settings: {0}. Its login belongs \
          in {CLIENT_CONFIG} (--command-config of `quipu schema-registry`)"
@@ -53,13 +33,6 @@ pub(crate) enum RegistryError {
          `quipu schema-registry --help` names its flags and variables"
     )]
     WithoutEffect(String),
-    #[error(
-        "listener {0} requires a certificate, and the schema registry does not use the broker's own. \
-         Give it one in {CLIENT_CONFIG}"
-    )]
-    NeedsCertificate(String),
-    #[error("the schema registry's TLS: {0}")]
-    Tls(SecurityError),
     #[error(transparent)]
     Pem(#[from] PemError),
     #[error(
@@ -80,8 +53,6 @@ pub(crate) enum RegistryError {
     Thread(io::Error),
     #[error(transparent)]
     Entropy(#[from] EntropyError),
-    #[error(transparent)]
-    Resolve(#[from] ResolveError),
     #[error(transparent)]
     Log(#[from] LogError),
     #[error(transparent)]

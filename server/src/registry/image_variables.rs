@@ -7,6 +7,7 @@ use quipu_base::config::value_validation::words;
 use quipu_cli::client_file::Properties;
 use quipu_cli::settings::is_of_a_service;
 use quipu_client::Address;
+use quipu_security::settings::Protocol;
 
 use super::error::RegistryError;
 use super::names::{ALLOW_ANONYMOUS, COMPATIBILITY, FOREIGN_GROUP, LISTEN, TOPIC};
@@ -98,7 +99,7 @@ pub(crate) fn read(variables: &Variables) -> Result<(OwnProcess, Vec<String>), R
     let mut process = OwnProcess::default();
     let mut stores = BTreeMap::new();
     let mut needless = Vec::new();
-    let mut has_logins = false;
+    let mut wants_logins = None;
     process.set_listener(DEFAULT_LISTENER)?;
 
     for (name, value) in variables {
@@ -114,8 +115,9 @@ pub(crate) fn read(variables: &Variables) -> Result<(OwnProcess, Vec<String>), R
             "SCHEMA_COMPATIBILITY_LEVEL" | "AVRO_COMPATIBILITY_LEVEL" => {
                 process.set(COMPATIBILITY, value);
             }
-            "AUTHENTICATION_METHOD" if is("BASIC") || is("BEARER") => has_logins = true,
-            "AUTHENTICATION_METHOD" | "CLIENT_AUTHENTICATION" if is("NONE") => {}
+            "AUTHENTICATION_METHOD" if is("BASIC") || is("BEARER") => wants_logins = Some(true),
+            "AUTHENTICATION_METHOD" if is("NONE") => wants_logins = Some(false),
+            "CLIENT_AUTHENTICATION" if is("NONE") => {}
             "LEADER_ELIGIBILITY" | "MASTER_ELIGIBILITY" | "MODE_MUTABILITY" if is("true") => {}
             "SSL_CLIENT_AUTHENTICATION" => {
                 drop(stores.insert("ssl.client.auth".into(), value.clone()))
@@ -132,6 +134,8 @@ pub(crate) fn read(variables: &Variables) -> Result<(OwnProcess, Vec<String>), R
         }
     }
 
+    // Brokers without SASL have no users to log in, and a container must listen beyond loopback.
+    let has_logins = wants_logins.unwrap_or(process.uses_sasl());
     process.set(ALLOW_ANONYMOUS, &(!has_logins).to_string());
     process.set_stores(stores)?;
     if process.bootstrap.is_empty() {
@@ -140,9 +144,9 @@ pub(crate) fn read(variables: &Variables) -> Result<(OwnProcess, Vec<String>), R
 
     let warnings = [
         (!needless.is_empty()).then(|| format!("without effect: {}", needless.join(", "))),
-        (!has_logins).then(|| {
+        (!has_logins && wants_logins.is_none()).then(|| {
             "whoever reaches this registry can read, add and delete schemas; with SASL to the \
-             brokers, SCHEMA_REGISTRY_AUTHENTICATION_METHOD=BASIC asks for the cluster's logins"
+             brokers, it asks for the cluster's logins"
                 .into()
         }),
     ];
@@ -162,6 +166,12 @@ fn client_property(rest: &str) -> Option<String> {
 impl OwnProcess {
     fn set(&mut self, name: &str, value: &str) {
         self.settings.insert(name.into(), value.into());
+    }
+
+    fn uses_sasl(&self) -> bool {
+        let protocol = self.properties.0.get("security.protocol");
+
+        protocol.is_some_and(|name| Protocol::parse(name).is_ok_and(|it| it.sasl))
     }
 
     fn set_listener(&mut self, url: &str) -> Result<(), RegistryError> {
@@ -244,6 +254,20 @@ mod tests {
         let bitnami = "SR_KAFKA_BROKERS=SASL_PLAINTEXT://a:1 SR_KAFKA_SASL_USERS=u";
         let properties = read(&variables(bitnami)).unwrap().0.properties.0;
         assert_eq!(Vec::from_iter(properties.values()), ["u", "SASL_PLAINTEXT"]);
+    }
+
+    #[test]
+    fn sasl_to_the_brokers_asks_for_logins_unless_they_are_turned_off() {
+        for (given, is_open) in [
+            ("SR_KAFKA_BROKERS=SASL_PLAINTEXT://a:1", "false"),
+            ("SR_KAFKA_BROKERS=a:1 SR_KAFKASTORE_SECURITY_PROTOCOL=SASL_SSL", "false"),
+            ("SR_KAFKA_BROKERS=SASL_SSL://a:1 SR_CLIENT_AUTHENTICATION=NONE", "false"),
+            ("SR_KAFKA_BROKERS=SASL_SSL://a:1 SR_AUTHENTICATION_METHOD=NONE", "true"),
+            ("SR_KAFKA_BROKERS=a:1", "true"),
+        ] {
+            let (process, _) = read(&variables(given)).unwrap();
+            assert_eq!(process.settings[ALLOW_ANONYMOUS], is_open, "{given}");
+        }
     }
 
     #[test]

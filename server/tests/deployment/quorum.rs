@@ -32,6 +32,27 @@ fn controllers_are_found_by_address_and_hold_no_partitions() {
 }
 
 #[test]
+fn broker_that_is_the_only_controller_takes_another_broker() {
+    for (list, id) in [("VOTERS", "0@"), ("BOOTSTRAP_SERVERS", "")] {
+        let mut nodes: [Node; 2] = std::array::from_fn(Node::new);
+        let [first, second] = &mut nodes;
+        let list = format!("KAFKA_CONTROLLER_QUORUM_{list}");
+        let controller = format!("{id}{}:9093", first.host);
+
+        first.set(&list, &controller).set("KAFKA_PROCESS_ROLES", "broker,controller");
+        second.set(&list, &controller).set("KAFKA_PROCESS_ROLES", "broker");
+        second.set("KAFKA_LISTENERS", &format!("PLAINTEXT://{}:9092", second.host));
+
+        // The second node comes after a restart of the first.
+        start_all(&mut nodes[..1]);
+        nodes[0].kill();
+        start_all(&mut nodes);
+
+        nodes[1].run("topic create t --replication-factor 2", "");
+    }
+}
+
+#[test]
 fn node_with_another_cluster_id_neither_joins_nor_starts() {
     let mut nodes = cluster::<3>();
     start_all(&mut nodes);

@@ -1,4 +1,4 @@
-//! Ids that a backup lacks are not given out again, although no instance remembers them.
+//! Ids that a backup or a new topic lacks are not given out again, although no instance remembers them.
 
 use std::path::Path;
 use std::process::Command;
@@ -61,4 +61,13 @@ fn restore_from_before_the_first_schema_skips_ids() {
     let parent = tempfile::tempdir().unwrap();
     assert!(restore(&["--data-dir", parent.path().join("data").to_str().unwrap()]));
     assert!(new_id(&Broker::start_in(parent, &[]), 1) > 10_000);
+}
+
+#[test]
+fn deleted_topic_frees_no_id() {
+    let broker = Broker::start();
+    assert_eq!(new_id(&broker, 1), 1);
+    assert!(broker.run_with(&["topic", "delete", "_schemas"], "").status.success());
+
+    assert_eq!(new_id(&Broker::start_in(broker.stop(), &[]), 2), 10_002);
 }

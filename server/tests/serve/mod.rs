@@ -93,13 +93,14 @@ fn broker_prints_its_banner_and_stops_cleanly() {
 fn config_files_of_every_kafka_generation_start_a_broker() {
     let with_zookeeper = "broker.id=7\nlisteners=PLAINTEXT://127.0.0.1:0\n\
                           zookeeper.connect=z:2181\nzookeeper.set.acl=true";
-    let combined = "process.roles=broker,controller\nnode.id=7\n\
-                    controller.quorum.voters=7@localhost:9093\n\
-                    listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://:9093\n\
-                    controller.listener.names=CONTROLLER\n\
-                    listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
-                    SSL:SSL\n\
-                    num.network.threads=9";
+    let controller = quipu_launcher::addresses::free(1)[0];
+    let combined = format!(
+        "process.roles=broker,controller\nnode.id=7\ncontroller.quorum.voters=7@{controller}\n\
+         listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller}\n\
+         controller.listener.names=CONTROLLER\n\
+         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL\n\
+         num.network.threads=9"
+    );
 
     let plugins = "node.id=7\nlisteners=IN://127.0.0.1:0\n\
                    listener.security.protocol.map=IN:PLAINTEXT\n\
@@ -109,7 +110,7 @@ fn config_files_of_every_kafka_generation_start_a_broker() {
     for (file, in_vain) in [
         (oldest, "enable.zookeeper, log.cleanup.interval.mins"),
         (with_zookeeper, "zookeeper.connect, zookeeper.set.acl"),
-        (combined, "controller.quorum.voters, num.network.threads"),
+        (&combined, "num.network.threads"),
         (plugins, "confluent.license, listener.name.in.ssl.keystore.location"),
     ] {
         let place = Place::new();

@@ -83,6 +83,35 @@ fn records_are_deleted_before_a_position() {
 }
 
 #[test]
+fn deletion_by_time_takes_no_record_of_unknown_age() {
+    const OLD: i64 = 1_577_836_800_000;
+    const NEW: i64 = 1_700_000_000_000;
+    const SECONDS: i64 = NEW / 1_000;
+    let broker = Broker::start();
+
+    for (topic, timestamps, kept) in [
+        ("seconds", &[SECONDS, SECONDS][..], Err(2)),
+        ("repaired", &[OLD, SECONDS, NEW], Err(3)),
+        ("unordered", &[OLD, NEW, OLD], Ok(2)),
+        ("old", &[SECONDS, OLD], Ok(0)),
+    ] {
+        let lines =
+            timestamps.iter().map(|ts| format!("{}\n", json!({ "ts": ts, "payload": "a" })));
+        broker.said(&["topic", "create", topic, "-c", "retention.ms=-1"]);
+        broker.said_with(&["produce", topic, "--json"], &String::from_iter(lines));
+
+        let deletion =
+            broker.run_with(&["topic", "delete-records", topic, "--before", "2021-01-01"], "");
+        let left = both(&broker, &format!("consume {topic} -e")).0.lines().count();
+        assert_eq!(
+            if deletion.status.success() { Ok(left) } else { Err(left) },
+            kept,
+            "{deletion:?}"
+        );
+    }
+}
+
+#[test]
 fn json_is_read_back_without_losing_a_byte() {
     let broker = Broker::start();
     broker.said(&words("topic create t -p 2"));

@@ -6,6 +6,8 @@ use super::Moment;
 
 /// The registry's topic.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
+/// The topic with a copy of its highest id.
+pub const IDS_TOPIC: &str = "__schemas_ids";
 /// The subject whose versions users delete for good. Those of the others stay.
 pub const DOOMED: &str = "doomed";
 

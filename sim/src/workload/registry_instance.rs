@@ -13,8 +13,8 @@ use serde_json::Value;
 
 use super::Env;
 
-/// The first tag of the registry's calls. The workload's own calls have lower ones.
-const FIRST_TAG: u64 = 1 << 32;
+/// The number of tags for the calls of each instance. The workload's own calls have the first ones.
+const TAGS: u64 = 1 << 32;
 
 /// The JSON of an answer, or its HTTP status.
 pub(super) type Answered = Result<Value, u16>;
@@ -22,6 +22,8 @@ pub(super) type Answered = Result<Value, u16>;
 /// An instance of the registry, and the purpose of each request that it has yet to answer.
 pub(super) struct RegistryInstance<For> {
     machine: Registry,
+    /// Its number among the instances on this client, from 1.
+    number: u64,
     pending: BTreeMap<RequestId, For>,
     requests: u64,
     answers: Vec<(For, Answered)>,
@@ -34,10 +36,20 @@ struct AnyText;
 
 impl<For> RegistryInstance<For> {
     pub(super) fn start(env: &mut Env<'_>) -> RegistryInstance<For> {
+        RegistryInstance::numbered(env, 1)
+    }
+
+    /// Starts another instance on the same client.
+    pub(super) fn start_another(&self, env: &mut Env<'_>) -> RegistryInstance<For> {
+        RegistryInstance::numbered(env, self.number + 1)
+    }
+
+    fn numbered(env: &mut Env<'_>, number: u64) -> RegistryInstance<For> {
         let settings = RegistrySettings { seed: env.rng.bits(), ..RegistrySettings::default() };
 
         RegistryInstance {
             machine: Registry::new(settings, Box::new(AnyText)),
+            number,
             pending: BTreeMap::new(),
             requests: 0,
             answers: Vec::new(),
@@ -61,13 +73,13 @@ impl<For> RegistryInstance<For> {
     /// Takes an event of the client. Returns it if it is not for the registry.
     pub(super) fn told(&mut self, env: &mut Env<'_>, event: Event) -> Option<Event> {
         match event {
-            Event::Answered { tag: tag @ FIRST_TAG.., result } => {
+            Event::Answered { tag, result } if tag / TAGS == self.number => {
                 if let Ok(Response::Fetch(fetched)) = &result {
                     let parts = fetched.responses.iter().flat_map(|topic| &topic.partitions);
                     self.seen_end = parts.map(|it| it.high_watermark).fold(self.seen_end, i64::max);
                 }
 
-                self.step(env, Input::Answered { tag: tag - FIRST_TAG, result });
+                self.step(env, Input::Answered { tag: tag % TAGS, result });
                 None
             }
             other => Some(other),
@@ -101,7 +113,7 @@ impl<For> RegistryInstance<For> {
         for effect in effects {
             match effect {
                 Effect::Call { tag, target, request, timeout_ms } => {
-                    let tag = FIRST_TAG + tag;
+                    let tag = self.number * TAGS + tag;
                     env.commands.push(Command::Call { tag, target, request, timeout_ms });
                 }
                 Effect::Reply(id, answer) => {

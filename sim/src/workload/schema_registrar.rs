@@ -18,6 +18,8 @@ use crate::history::schemas::{AnsweredSchema, DOOMED, SCHEMAS_TOPIC, SchemaLooku
 pub(crate) const INSTANCES: usize = 3;
 /// The subject that each instance registers a schema in once the load has ended.
 const LAST: &str = "last";
+/// The subject of the instance that starts after the deletion of the topic.
+const NEWCOMER: &str = "newcomer";
 /// The most requests that wait for one instance.
 const PENDING: usize = 4;
 /// The number of schemas that users choose from. So some are registered again.
@@ -37,12 +39,16 @@ pub struct SchemaRegistrarPlan {
     /// Whether its operator deletes the topic in the end, and has this instance write it back.
     #[serde(default)]
     pub deletes_topic: bool,
+    /// Whether a new instance registers a schema between that deletion and the write-back.
+    #[serde(default)]
+    pub starts_newcomer: bool,
 }
 
 /// The instance and its users.
 pub struct SchemaRegistrar {
     plan: SchemaRegistrarPlan,
     instance: Option<RegistryInstance<Asked>>,
+    newcomer: Option<RegistryInstance<Asked>>,
     next_request_at: u64,
     /// The number of answered ids that it has looked up, or has passed over.
     looked_up: usize,
@@ -66,6 +72,7 @@ impl SchemaRegistrar {
             write_back: if plan.deletes_topic { WriteBack::CatchUp } else { WriteBack::Done },
             plan,
             instance: None,
+            newcomer: None,
             next_request_at: 0,
             looked_up: 0,
             has_configured: false,
@@ -77,6 +84,10 @@ impl SchemaRegistrar {
         self.instance.as_mut().expect("its process runs")
     }
 
+    fn instances(&mut self) -> impl Iterator<Item = &mut RegistryInstance<Asked>> {
+        self.instance.iter_mut().chain(&mut self.newcomer)
+    }
+
     fn send_request(&mut self, env: &mut Env<'_>) {
         let pending = self.instance().pending();
         if !env.loading {
@@ -84,6 +95,10 @@ impl SchemaRegistrar {
             if pending == 0 && !self.has_finished {
                 let text = format!("last of user {}", env.user);
                 self.register(env, LAST, &text);
+            } else if let Some(newcomer) = self.newcomer.as_mut().filter(|it| it.pending() == 0) {
+                let line = format!("POST /subjects/{NEWCOMER}/versions");
+                let asked = Asked::Registration { is_last: true };
+                newcomer.ask(env, asked, &line, &json!({ "schema": "after the deletion" }));
             } else if let Some(line) = self.write_back.request()
                 && pending == 0
                 && have_all_finished(env)
@@ -174,6 +189,11 @@ impl SchemaRegistrar {
                     self.delete(env, false);
                 }
 
+                if let WriteBack::Newcomer { is_in_doubt } = self.write_back {
+                    self.newcomer = None;
+                    self.write_back = WriteBack::Writing { is_in_doubt };
+                }
+
                 env.history.schemas.answered.push(AnsweredSchema { version, stored_below });
                 self.has_finished |= is_last;
                 return self.configure_topic(env);
@@ -202,11 +222,13 @@ impl SchemaRegistrar {
 
     /// Notes the answers, and asks for the next tick.
     fn settle(&mut self, env: &mut Env<'_>) {
-        for (asked, answer) in self.instance().take_answers() {
+        let answers = Vec::from_iter(self.instances().flat_map(RegistryInstance::take_answers));
+        for (asked, answer) in answers {
             self.note(env, asked, answer);
         }
 
-        let next = self.instance().wakes_at().unwrap_or(u64::MAX).min(self.next_request_at);
+        let next_request_at = self.next_request_at;
+        let next = self.instances().filter_map(|it| it.wakes_at()).fold(next_request_at, u64::min);
         env.tick_in = Some(next.saturating_sub(env.now).max(1));
     }
 }
@@ -233,7 +255,7 @@ impl Workload for SchemaRegistrar {
     }
 
     fn tick(&mut self, env: &mut Env<'_>) {
-        self.instance().wake(env);
+        self.instances().for_each(|instance| instance.wake(env));
 
         if !env.loading && !self.is_at_rest() {
             self.next_request_at = self.next_request_at.min(env.now + LAST_PAUSE_US);
@@ -249,11 +271,18 @@ impl Workload for SchemaRegistrar {
     }
 
     fn told(&mut self, env: &mut Env<'_>, event: Event) {
-        if let Some(Event::Answered { tag: DELETION, result }) = self.instance().told(env, event) {
+        let own = self.instances().try_fold(event, |event, instance| instance.told(env, event));
+
+        if let Some(Event::Answered { tag: DELETION, result }) = own {
             let is_deleted = matches!(&result, Ok(Response::DeleteTopics(deleted))
                 if deleted.responses.iter().all(|topic| topic.error_code.is_none()));
 
-            self.write_back = WriteBack::Writing { is_in_doubt: !is_deleted };
+            self.write_back = if self.plan.starts_newcomer {
+                self.newcomer = Some(self.instance().start_another(env));
+                WriteBack::Newcomer { is_in_doubt: !is_deleted }
+            } else {
+                WriteBack::Writing { is_in_doubt: !is_deleted }
+            };
         }
         self.settle(env);
     }

@@ -1,5 +1,6 @@
 //! An operator's slip after the load: the registry's topic is deleted, and a running instance writes
-//! it back. Claim H19 then expects every answered schema in it.
+//! it back. Claim H19 then expects every answered schema in it. In between, an instance that
+//! remembers nothing may give out an id, which must be a new one.
 
 use quipu_client::{Command, Target};
 use quipu_protocol::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
@@ -17,6 +18,10 @@ pub(super) enum WriteBack {
     /// The instance reads what the others have written.
     CatchUp,
     Deleting,
+    /// A new instance registers a schema.
+    Newcomer {
+        is_in_doubt: bool,
+    },
     /// A request that has failed may have written all.
     Writing {
         is_in_doubt: bool,
@@ -30,7 +35,7 @@ impl WriteBack {
         match self {
             WriteBack::CatchUp => Some("GET /health/ready"),
             WriteBack::Writing { .. } => Some("POST /write-back"),
-            WriteBack::Deleting | WriteBack::Done => None,
+            WriteBack::Deleting | WriteBack::Newcomer { .. } | WriteBack::Done => None,
         }
     }
 

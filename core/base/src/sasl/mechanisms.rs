@@ -89,7 +89,7 @@ pub struct Login {
 /// A SCRAM exchange that waits for the client's proof.
 #[derive(Clone, Debug)]
 pub(super) struct Challenge {
-    claimed: ScramName,
+    pub(super) claimed: ScramName,
     /// What the client's last message must begin with: its header once more.
     binding: String,
     nonce: String,

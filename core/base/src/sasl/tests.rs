@@ -59,7 +59,8 @@ fn send(message: &str) -> Bytes {
     frame(2, SaslAuthenticateRequest { auth_bytes: message.to_owned().into() })
 }
 
-/// Returns a letter for each step. Frames arrive a second apart, and a session lasts 2.5 s.
+/// Returns a letter for each step. Frames arrive a second apart, and a session lasts 2.5 s. The
+/// SCRAM users are deleted after 10 s.
 fn steps(frames: &[&Bytes]) -> String {
     steps_with(Shouted(0), frames)
 }
@@ -67,15 +68,16 @@ fn steps(frames: &[&Bytes]) -> String {
 fn steps_with(realm: Shouted, frames: &[&Bytes]) -> String {
     let mut session = Session::new(Arc::new(realm));
     let rules = &Rules::default();
+    let is_deleted = std::cell::Cell::new(false);
     let secrets = &|claimed: &ScramName| {
-        (!claimed.is_token).then(|| {
+        (!claimed.is_token && !is_deleted.get()).then(|| {
             ScramSecret::User(Shouted(0).token_credential(SCRAM, &claimed.name.to_uppercase()))
         })
     };
-    let context = |at: i64| Context {
-        now: Now { mono: Instant(0).after_ms(at * 1000), wall: Timestamp(at * 1000) },
-        rules,
-        secrets,
+    let context = |at: i64| {
+        is_deleted.set(at >= 10);
+        let now = Now { mono: Instant(0).after_ms(at * 1000), wall: Timestamp(at * 1000) };
+        Context { now, rules, secrets }
     };
     let step = |(at, frame): (i64, &&Bytes)| match session.receive(&context(at), frame) {
         FrameAction::Pass => 'p',
@@ -159,6 +161,14 @@ fn scram_proof_counts_only_in_its_own_exchange() {
     {
         assert_eq!(steps(&[&scram, &send(wrong)]), "rF");
     }
+}
+
+#[test]
+fn session_ends_with_its_scram_user() {
+    let login = [choose(1, SCRAM.name()), send("n,,n=ann,r=x"), proof("ANN", "x")];
+    let ask = frame(1, MetadataRequest::default());
+
+    assert_eq!(steps(&Vec::from_iter(login.iter().chain([&ask; 8]))), "rrrpppppppF");
 }
 
 #[test]

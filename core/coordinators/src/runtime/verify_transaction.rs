@@ -9,6 +9,7 @@ use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::ids::{Offset, ProducerId};
 use quipu_protocol::producer_state::Admission;
+use quipu_protocol::quoted::quoted;
 use quipu_protocol::record::BatchHeader;
 use quipu_protocol::wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
@@ -79,6 +80,18 @@ impl Coordinators {
         let Verification { question, write, behind, .. } = verification;
         if let Some(write) = write {
             let refused = self.validate_write(node, &write, &question, &answers);
+
+            // The coordinator logs what it has refused itself.
+            let is_confirmed = |place| answers.get(place) == Some(&ErrorCode::NONE);
+            if let Some(((topic, index), (code, why))) =
+                refused.iter().find(|(it, _)| is_confirmed(*it))
+            {
+                node.step.warn(format!(
+                    "transactional id \"{}\": refused a write to {topic}-{index} with {code}, \
+                     although the transaction was Ongoing when it arrived: {why}",
+                    quoted(id)
+                ));
+            }
 
             self.finish_write(node, write, &refused);
         }

@@ -12,6 +12,7 @@ use quipu_protocol::wire::version_flags::VersionFlags;
 
 use super::context::ShardContext;
 use super::records::{Id, stored};
+use super::shard::Alarm;
 use super::state::{Partitions, Producer, Status};
 use crate::coordinator::TopicView;
 
@@ -34,12 +35,21 @@ impl ShardContext<'_> {
         let sender = Producer { id: ProducerId(asked.producer_id), epoch: asked.producer_epoch };
         if asked.verify_only {
             return match self.verify(&asked.transactional_id, sender) {
-                Ok(present) => results(&asked.topics, |topic, index| {
-                    match present.get(topic).is_some_and(|indexes| indexes.contains(&index)) {
-                        true => ErrorCode::NONE,
-                        false => version_flags.txn_error(ErrorCode::TRANSACTION_ABORTABLE),
+                Ok(present) => {
+                    let results = results(&asked.topics, |topic, index| {
+                        match present.get(topic).is_some_and(|indexes| indexes.contains(&index)) {
+                            true => ErrorCode::NONE,
+                            false => version_flags.txn_error(ErrorCode::TRANSACTION_ABORTABLE),
+                        }
+                    });
+
+                    let mut all = results.iter().flat_map(|topic| &topic.results_by_partition);
+                    if all.any(|result| result.partition_error_code.is_err()) {
+                        let request = "a write to a partition that was not added";
+                        self.log_refusal(&asked.transactional_id, sender, request);
                     }
-                }),
+                    results
+                }
                 Err(error) => same_for_all(&asked.topics, version_flags, error),
             };
         }
@@ -83,7 +93,12 @@ impl ShardContext<'_> {
             return Err(self.too_large(id, bytes));
         }
 
-        self.store(id, &next);
+        // A running timer stays. Set again, it would count a step of the wall clock as time passed.
+        if known.status == Status::Ongoing && self.alarms.is_set(&Alarm::Id(id.clone())) {
+            self.out.decision.records.push((self.shard, stored(id, &next)));
+        } else {
+            self.store(id, &next);
+        }
         Ok(())
     }
 

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use quipu_base::caller::ReplyTo;
 use quipu_protocol::ids::ProducerId;
+use quipu_protocol::quoted::quoted;
 use quipu_protocol::time::Now;
 use quipu_protocol::wire::Response;
 
 use super::config::TransactionConfig;
 use super::records::{Id, stored};
 use super::shard::{Alarm, Ending, Markers};
-use super::state::{EndedBy, Transaction, Verdict};
+use super::state::{EndedBy, Producer, Transaction, Verdict};
 use crate::coordinator::timers::Alarms;
 use crate::coordinator::{Answer, Decision};
 
@@ -56,6 +57,22 @@ impl ShardContext<'_> {
         self.out.decision.records.push((self.shard, stored(id, next)));
         self.endings.remove(id);
         self.follow_up(id, next);
+    }
+
+    /// Logs that the state of an id does not allow a request, such as "a commit".
+    pub(crate) fn log_refusal(&mut self, id: &str, sender: Producer, request: &str) {
+        let known = &self.transactions[id];
+
+        self.out.decision.warnings.push(format!(
+            "transactional id \"{}\": refused {request} from {sender}. The transaction is {} since \
+             {} ms, with {}, {} partitions and transaction version {}",
+            quoted(id),
+            known.status.name(),
+            self.now.wall.0.saturating_sub(known.updated.0),
+            known.producer,
+            known.partitions.values().map(|indexes| indexes.len()).sum::<usize>(),
+            known.version
+        ));
     }
 
     /// Ends a transaction, and returns its new state.

@@ -50,7 +50,20 @@ impl ShardContext<'_> {
                 producer
             }
             Ok(EndAction::NeedsProducerId) => return None,
-            Err(error) => return Some(end_failed(version_flags.txn_error(error))),
+            Err(error) => {
+                if matches!(error, ErrorCode::INVALID_TXN_STATE | ErrorCode::TRANSACTION_ABORTABLE)
+                {
+                    self.refuse_for_state(&id, sender, verdict, error);
+                }
+
+                // The versions with a new epoch for each transaction know all errors.
+                let knows_all = version_flags.txn_bumps_epoch;
+                return Some(end_failed(if knows_all {
+                    error
+                } else {
+                    version_flags.txn_error(error)
+                }));
+            }
         };
 
         Some(EndTxnResponse {
@@ -58,6 +71,18 @@ impl ShardContext<'_> {
             producer_epoch: owner.epoch,
             ..Default::default()
         })
+    }
+
+    /// Logs a refusal, and stores the state again so that the response waits for its commit. A deposed
+    /// coordinator, which has missed the transaction, then cannot end a healthy producer (KAFKA-21181).
+    fn refuse_for_state(&mut self, id: &Id, sender: Producer, verdict: Verdict, error: ErrorCode) {
+        let request = if verdict == Verdict::Commit { "a commit" } else { "an abort" };
+        self.log_refusal(id, sender, &format!("{request} with {error}"));
+
+        let known = &self.transactions[id];
+        if !matches!(known.status, Status::Prepared(_)) {
+            self.store(id, known);
+        }
     }
 }
 
@@ -86,6 +111,12 @@ fn decide(
 
     match known.status {
         Status::Ongoing => Ok(end),
+        // The transaction has timed out. Applications recover from this error (KAFKA-20785).
+        Status::Prepared(Verdict::Abort) | Status::Complete(Verdict::Abort)
+            if bumps && retries && verdict == Verdict::Commit =>
+        {
+            Err(ErrorCode::PRODUCER_FENCED)
+        }
         Status::Prepared(decided) | Status::Complete(decided) if retries && decided != verdict => {
             Err(ErrorCode::INVALID_TXN_STATE)
         }
@@ -97,6 +128,9 @@ fn decide(
         // A producer may abort a transaction to which it has added nothing yet, and gets its new
         // epoch.
         Status::Empty | Status::Complete(_) if bumps && verdict == Verdict::Abort => Ok(end),
+        // Java's producer may send the commit before its first batch. To commit nothing would tell it
+        // that its records are stored; this error lets it abort and go on.
+        Status::Empty | Status::Complete(_) if bumps => Err(ErrorCode::TRANSACTION_ABORTABLE),
         Status::Empty | Status::Complete(_) => Err(ErrorCode::INVALID_TXN_STATE),
     }
 }

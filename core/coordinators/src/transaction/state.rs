@@ -1,6 +1,7 @@
 //! The state of one transactional id, as it is stored in the log.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use quipu_protocol::ids::ProducerId;
 use quipu_protocol::time::Timestamp;
@@ -34,6 +35,12 @@ impl Producer {
     /// Returns whether there is no further epoch to give out.
     pub(crate) fn is_exhausted(self) -> bool {
         self.epoch >= LAST_EPOCH
+    }
+}
+
+impl fmt::Display for Producer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "producer {} in epoch {}", self.id.0, self.epoch)
     }
 }
 

@@ -4,6 +4,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
+use quipu_protocol::quoted::quoted;
 use quipu_protocol::time::{Instant, Timestamp};
 
 use super::context::ShardContext;
@@ -38,6 +39,14 @@ impl ShardContext<'_> {
         let Some(known) = self.transactions.get(id) else { return };
         match known.status {
             Status::Ongoing => {
+                self.out.decision.warnings.push(format!(
+                    "transactional id \"{}\": the transaction of {} has timed out, and is aborted. \
+                     Its transaction.timeout.ms is {}",
+                    quoted(id),
+                    known.producer,
+                    known.timeout_ms
+                ));
+
                 // The new epoch fences the writes of this transaction. As in Kafka, its producer
                 // learns that epoch when it aborts or initializes again, and continues.
                 self.end(id, Verdict::Abort, EndedBy::ProducerWithBump, None);

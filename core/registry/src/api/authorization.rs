@@ -77,7 +77,7 @@ fn needs(view: View<'_>, request: &Request) -> Needs {
         // An import chooses among the ids, which all subjects share.
         Route::SetMode(_, Mode::Import)
         | Route::WriteBack
-        | Route::SkipIds
+        | Route::ReserveIds
         | Route::SetConfig(None, _)
         | Route::DeleteConfig(None)
         | Route::SetMode(None, _)

@@ -43,7 +43,7 @@ pub(crate) fn decide(view: View<'_>, request: &Request) -> Decided {
             deletion::delete_version(view, subject, *name, query)
         }
         Route::WriteBack => Ok(write_back::write_back(view)),
-        Route::SkipIds => Ok(write_back::skip_ids(view)),
+        Route::ReserveIds => Ok(write_back::reserve_ids(view)),
         Route::GetConfig(subject) => settings::config(view, subject.as_deref(), query),
         Route::SetConfig(subject, new) => settings::set_config(view, subject.as_deref(), new),
         Route::DeleteConfig(subject) => settings::delete_config(view, subject.as_deref()),

@@ -13,7 +13,6 @@ use crate::levels::Mode;
 use crate::request::{NewSchema, Query, is_set};
 use crate::schema::Schema;
 use crate::schemas::{StoredSchema, Version};
-use crate::skipped_ids;
 
 /// The configs of Confluent's registry that decide what a new version gets, or is compared with.
 const UNSUPPORTED_CONFIGS: [&str; 6] = [
@@ -57,8 +56,8 @@ pub(super) fn register(view: View<'_>, subject: &str, new: &NewSchema, query: &Q
     let stored = view.schemas.get(id).unwrap_or(&first);
     let version = Version { id, is_deleted: false };
 
-    let skipped = skipped_ids::after_restore(view.schemas, view.restored_at);
-    let skip = skipped.map(|last| view.schemas.restore_record(last, view.restored_at));
+    let skipped = view.evidence.last_skipped(view.schemas);
+    let skip = skipped.map(|last| view.schemas.restore_record(last, view.evidence.restored_at));
     let records = skip.into_iter().chain([stored.record(subject, number, version)]).collect();
 
     let answer = describe(view, stored, Some(Place::new(subject, number, version)), query)?;
@@ -149,8 +148,7 @@ fn id_for(view: View<'_>, subject: &str, schema: &Schema) -> Result<i32, ApiErro
         )));
     }
 
-    let skipped = skipped_ids::after_restore(view.schemas, view.restored_at);
-    let last = skipped.unwrap_or(view.schemas.highest_id());
+    let last = view.evidence.last_skipped(view.schemas).unwrap_or(view.schemas.highest_id());
 
     known.or(last.checked_add(1)).ok_or_else(|| {
         ApiError::not_permitted("All ids are used up; import further schemas with free ones")

@@ -15,6 +15,7 @@ use crate::request::VersionName;
 use crate::rights::{Operation, Rights, topic_of};
 use crate::schema::{Reference, Schema};
 use crate::schemas::{Schemas, Version};
+use crate::skipped_ids::Evidence;
 
 /// The most schemas that one may refer to, directly or not, and the most bytes of their texts.
 const REFERENCES: usize = 256;
@@ -26,8 +27,8 @@ pub(crate) struct View<'a> {
     pub(crate) schemas: &'a Schemas,
     /// What the instance had before, if the topic has lost some of it.
     pub(crate) earlier: Option<&'a Earlier>,
-    /// The time of the cluster's last restore, or 0. Only the last decision of a change knows it.
-    pub(crate) restored_at: i64,
+    /// Only the last decision of a change has it.
+    pub(crate) evidence: Evidence,
     pub(crate) languages: &'a dyn Languages,
     pub(crate) default_level: Level,
     /// The topic with the schemas.

@@ -21,14 +21,25 @@ struct Part {
 }
 
 /// Keeps the lost ids from being given out again, even if this instance stops before a write-back.
-pub(super) fn skip_ids(view: View<'_>) -> Decision {
-    let earlier = view.earlier.filter(|earlier| earlier.has_higher_id_than(view.schemas));
-    let record = earlier.map(|Earlier { schemas, .. }| {
-        let last = schemas.highest_id().saturating_add(SKIPPED_IDS);
-        view.schemas.restore_record(last, schemas.restored_at())
-    });
+/// Without a loss, it writes a record only to bring the topic of ids up to date.
+pub(super) fn reserve_ids(view: View<'_>) -> Decision {
+    let now = view.schemas;
+    let lacks_copy = view.evidence.reserved.is_some_and(|id| id < now.highest_id());
 
+    let record = match view.earlier.filter(|earlier| earlier.has_higher_id_than(now)) {
+        Some(earlier) => {
+            Some(now.restore_record(last_lost_id(view, earlier), earlier.schemas.restored_at()))
+        }
+        None => lacks_copy.then(|| now.highest_id_record(!now.may_lack_ids())),
+    };
     Decision::text("{}").after(Vec::from_iter(record))
+}
+
+/// Returns the last id that any instance may have given out before the loss.
+fn last_lost_id(view: View<'_>, earlier: &Earlier) -> i32 {
+    let of_instance = earlier.schemas.highest_id().saturating_add(SKIPPED_IDS);
+
+    view.evidence.after_loss(view.schemas).unwrap_or(0).max(of_instance)
 }
 
 pub(super) fn write_back(view: View<'_>) -> Decision {
@@ -42,7 +53,7 @@ pub(super) fn write_back(view: View<'_>) -> Decision {
     versions.sort_by_key(|lost| lost.version.id);
     let total = earlier.settings(now).count() + versions.len();
 
-    let last_id = earlier.schemas.highest_id().saturating_add(SKIPPED_IDS).max(now.highest_id());
+    let last_id = last_lost_id(view, earlier).max(now.highest_id());
     let mut part =
         Part { records: Vec::new(), bytes: 0, last_id, moved: Vec::new(), taken: Vec::new() };
 

@@ -1,4 +1,4 @@
-//! A topic that loses records beside a running instance.
+//! A topic that loses records beside a running instance. Mostly the topic of ids is lost with it.
 
 use quipu_protocol::ids::TopicId;
 use serde_json::{Value, json};

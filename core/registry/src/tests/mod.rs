@@ -4,6 +4,7 @@ mod faults;
 mod loss;
 mod model;
 mod requests;
+mod reserved_ids;
 mod rights;
 mod takeover;
 mod world;

@@ -1,4 +1,4 @@
-//! A model of the brokers: one compacted partition, and the coordinator of one transactional id.
+//! A model of the brokers: two compacted partitions, and the coordinator of one transactional id.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +16,10 @@ use quipu_protocol::wire::messages::init_producer_id::InitProducerIdResponse;
 use quipu_protocol::wire::messages::list_offsets::*;
 use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 use quipu_protocol::wire::messages::produce::*;
-use quipu_protocol::wire::{self, ErrorCode, Request, Response};
+use quipu_protocol::wire::{self, ApiKey, ErrorCode, Request, Response};
 
 const PRODUCER: i64 = 7;
+const IDS: &str = "__schemas_ids";
 /// The most batches in the response to a fetch.
 const FETCHED: usize = 8;
 
@@ -41,6 +42,10 @@ pub(super) struct Brokers {
     open: Option<i64>,
     /// The first offset and the marker of each aborted transaction.
     aborted: Vec<(i64, i64)>,
+    /// The topic of ids, once a request has named it.
+    pub(super) ids: Option<Box<Brokers>>,
+    /// The request about the topic of ids that the registry's user may not send.
+    pub(super) denied_for_ids: Option<ApiKey>,
 }
 
 #[derive(Clone)]
@@ -71,6 +76,8 @@ impl Brokers {
     }
 
     pub(super) fn end_transaction(&mut self, is_commit: bool) {
+        self.ids.iter_mut().for_each(|ids| ids.end_transaction(is_commit));
+
         if let Some(first) = self.open.take() {
             self.aborted.extend((!is_commit).then_some((first, self.end)));
             self.append(Entry::Marker { is_commit });
@@ -82,6 +89,7 @@ impl Brokers {
         self.log.split_off(&end);
         self.end = end;
         self.restored_end = Some(end);
+        self.ids = None;
     }
 
     fn is_aborted(&self, offset: i64) -> bool {
@@ -90,6 +98,7 @@ impl Brokers {
 
     /// Keeps the last committed record of each key. The last entry always stays.
     pub(super) fn compact(&mut self, removes_tombstones: bool) {
+        self.ids.iter_mut().for_each(|ids| ids.compact(removes_tombstones));
         let mut last = BTreeMap::new();
         let stable = self.open.unwrap_or(self.end);
 
@@ -117,7 +126,32 @@ impl Brokers {
         values.map(|value| String::from_utf8_lossy(value).into()).collect()
     }
 
-    pub(super) fn answer(&mut self, request: Request) -> Response {
+    /// Answers a request. Returns `None` if it is denied.
+    pub(super) fn answer(&mut self, request: Request) -> Option<Response> {
+        let topic = match &request {
+            Request::Metadata(it) => it.topics.iter().flatten().find_map(|it| it.name.as_ref()),
+            Request::CreateTopics(it) => Some(&it.topics[0].name),
+            Request::ListOffsets(it) => Some(&it.topics[0].name),
+            Request::Fetch(it) => Some(&it.topics[0].topic),
+            Request::Produce(it) => Some(&it.topic_data[0].name),
+            _ => None,
+        };
+
+        match topic.is_some_and(|name| name == IDS) {
+            true if self.denied_for_ids == Some(request.key()) => None,
+            true => Some(self.ids().answer_for_topic(request)),
+            false => Some(self.answer_for_topic(request)),
+        }
+    }
+
+    pub(super) fn ids(&mut self) -> &mut Brokers {
+        let ids = self.ids.get_or_insert_default();
+
+        ids.epoch = self.epoch;
+        ids
+    }
+
+    fn answer_for_topic(&mut self, request: Request) -> Response {
         let stable = self.open.unwrap_or(self.end).min(self.stale_end.unwrap_or(i64::MAX));
 
         match request {
@@ -156,7 +190,7 @@ impl Brokers {
                 }
                 .into()
             }
-            Request::AddPartitionsToTxn(request) => self.begin(request.v3_and_below_producer_epoch),
+            Request::AddPartitionsToTxn(request) => self.begin(request),
             Request::Produce(request) => self.produce(request),
             Request::EndTxn(request) => {
                 let error_code = self.check_open(request.producer_epoch);
@@ -213,19 +247,27 @@ impl Brokers {
         }
     }
 
-    fn begin(&mut self, epoch: i16) -> Response {
-        if epoch == self.epoch {
-            self.open.get_or_insert(self.end);
-        }
+    fn begin(&mut self, request: AddPartitionsToTxnRequest) -> Response {
+        let epoch = request.v3_and_below_producer_epoch;
+        let is_denied = self.denied_for_ids == Some(ApiKey::AddPartitionsToTxn)
+            && request.v3_and_below_topics.iter().any(|topic| topic.name == IDS);
 
-        let result = AddPartitionsToTxnPartitionResult {
-            partition_index: 0,
-            partition_error_code: self.check_open(epoch),
+        let add = |AddPartitionsToTxnTopic { name, .. }| {
+            let partition = if name == IDS { self.ids() } else { &mut *self };
+            if epoch == partition.epoch && !is_denied {
+                partition.open.get_or_insert(partition.end);
+            }
+
+            let partition_error_code = match is_denied {
+                true if name == IDS => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                true => ErrorCode::OPERATION_NOT_ATTEMPTED,
+                false => partition.check_open(epoch),
+            };
+            let result =
+                AddPartitionsToTxnPartitionResult { partition_index: 0, partition_error_code };
+            AddPartitionsToTxnTopicResult { name, results_by_partition: vec![result] }
         };
-        let topics = vec![AddPartitionsToTxnTopicResult {
-            results_by_partition: vec![result],
-            ..Default::default()
-        }];
+        let topics = request.v3_and_below_topics.into_iter().map(add).collect();
         AddPartitionsToTxnResponse { results_by_topic_v3_and_below: topics, ..Default::default() }
             .into()
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quipu_client::{CallError, Failure};
 use quipu_protocol::mix::mix;
 use quipu_protocol::time::{Instant, Now, Timestamp};
-use quipu_protocol::wire;
+use quipu_protocol::wire::{self, ErrorCode};
 use serde_json::{Value, json};
 
 use crate::interface::{Answer, Effect, Input, RegistrySettings, RequestId};
@@ -60,6 +60,7 @@ pub(super) struct World {
     pub(super) answers: BTreeMap<RequestId, Answer>,
     /// The rights with which requests are sent, and whether they are all that is needed.
     pub(super) rights: Option<(Arc<Rights>, bool)>,
+    pub(super) warnings: Vec<String>,
     instances: Vec<(u64, Registry)>,
     messages: BTreeMap<(Instant, u64), Message>,
     now: Instant,
@@ -74,6 +75,7 @@ impl World {
             failing_percent: 0,
             answers: BTreeMap::new(),
             rights: None,
+            warnings: Vec::new(),
             instances: Vec::new(),
             messages: BTreeMap::new(),
             now: Instant::default(),
@@ -169,10 +171,13 @@ impl World {
         self.now = self.now.max(at);
         match message {
             Message::ToBrokers(caller, request) => {
-                let response = self.brokers.answer(request);
-                caller.into_iter().for_each(|caller| {
-                    self.post(3, Message::ToInstance(caller, Ok(response.clone())))
-                });
+                let denial =
+                    Failure { code: ErrorCode::TOPIC_AUTHORIZATION_FAILED, ..Failure::local("") };
+                let result = self.brokers.answer(request).ok_or(CallError::Failed(denial));
+
+                if let Some(caller) = caller {
+                    self.post(3, Message::ToInstance(caller, result));
+                }
             }
             Message::ToInstance((instance, start, tag), result)
                 if self.instances[instance].0 == start =>
@@ -193,7 +198,7 @@ impl World {
             match effect {
                 Effect::Reply(id, answer) => assert!(self.answers.insert(id, answer).is_none()),
                 Effect::Call { tag, request, .. } => self.call((instance, start, tag), request),
-                Effect::Warn(_) => {}
+                Effect::Warn(text) => self.warnings.push(text),
             }
         }
     }

@@ -20,11 +20,21 @@ pub(crate) struct Step<'a> {
     pub(crate) out: &'a mut Vec<Effect>,
 }
 
+/// The topics of the registry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Topic {
+    Schemas,
+    /// The one with a copy of the highest id.
+    Ids,
+}
+
 /// The reason why an attempt has failed.
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// Another attempt may succeed.
     Passing(String),
+    /// The registry's user lacks an ACL.
+    Denied(String),
     Final(ApiError),
 }
 
@@ -38,9 +48,17 @@ impl Step<'_> {
         tag
     }
 
-    /// Returns the leader of the topic's first partition, which has all records.
-    pub(crate) fn leader(&self) -> Target {
-        Target::Leader(TopicPartition::new(self.settings.topic.as_str(), 0))
+    /// Returns the name of a topic.
+    pub(crate) fn name(&self, topic: Topic) -> String {
+        match topic {
+            Topic::Schemas => self.settings.topic.clone(),
+            Topic::Ids => self.settings.ids_topic(),
+        }
+    }
+
+    /// Returns the leader of a topic's first partition, which has all records.
+    pub(crate) fn leader(&self, topic: Topic) -> Target {
+        Target::Leader(TopicPartition::new(self.name(topic), 0))
     }
 }
 
@@ -51,7 +69,7 @@ impl Failure {
 
     pub(crate) fn into_text(self) -> String {
         match self {
-            Failure::Passing(why) => why,
+            Failure::Passing(why) | Failure::Denied(why) => why,
             Failure::Final(error) => error.message,
         }
     }
@@ -102,7 +120,5 @@ pub(crate) fn check(code: ErrorCode, doing: &str) -> Result<(), Failure> {
 }
 
 fn denied(doing: &str) -> Failure {
-    Failure::Final(ApiError::store(format!(
-        "the registry's user may not {doing}; add an ACL for that"
-    )))
+    Failure::Denied(format!("the registry's user may not {doing}; add an ACL for that"))
 }

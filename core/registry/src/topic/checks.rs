@@ -1,5 +1,5 @@
-//! What must hold before each change: no registry of another make runs, and the topic exists and
-//! keeps its records.
+//! What must hold before each change: no registry of another make runs, the topic with the schemas
+//! exists and keeps its records, and the topic of ids exists.
 
 use quipu_client::{Target, metadata_of};
 use quipu_protocol::wire::messages::create_topics::{
@@ -16,7 +16,7 @@ use quipu_protocol::wire::{ErrorCode, Response};
 
 use crate::error::ApiError;
 use crate::skipped_ids::RESTORED_AT;
-use crate::topic::calls::{self, Called, Failure, Step};
+use crate::topic::calls::{self, Called, Failure, Step, Topic};
 
 /// The topic whose number of replicas the registry's gets.
 const CONSUMER_OFFSETS: &str = "__consumer_offsets";
@@ -30,30 +30,47 @@ const TOPIC: i8 = 2;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Check {
     ForeignGroup,
-    Replicas,
+    Replicas(Topic),
     /// Whether the cluster's default gives as many replicas. A small cluster may add more to it later.
     DefaultReplicas {
+        topic: Topic,
         replicas: usize,
     },
     Creation {
+        topic: Topic,
         replicas: Option<usize>,
     },
     Compaction,
+    IdsTopic,
 }
 
 /// What follows a check that has passed.
 pub(super) enum Passed {
     Next(Check),
-    /// It was the last one. The cluster was restored at this time, or never if it is 0.
-    All {
+    /// It was the last one of the schemas' topic. The cluster was restored at this time, or never if
+    /// it is 0.
+    Schemas {
         restored_at: i64,
     },
+    /// It was the last one of the topic of ids.
+    Ids,
 }
 
 impl Check {
+    /// Returns the topic that it is about.
+    pub(super) fn topic(self) -> Topic {
+        match self {
+            Check::ForeignGroup | Check::Compaction => Topic::Schemas,
+            Check::Replicas(topic)
+            | Check::DefaultReplicas { topic, .. }
+            | Check::Creation { topic, .. } => topic,
+            Check::IdsTopic => Topic::Ids,
+        }
+    }
+
     /// Sends its request, and returns the tag.
     pub(super) fn ask(self, step: &mut Step<'_>) -> u64 {
-        let topic = step.settings.topic.clone();
+        let topic = step.name(self.topic());
 
         match self {
             Check::ForeignGroup => {
@@ -62,14 +79,15 @@ impl Check {
                     DescribeGroupsRequest { groups: vec![group.clone()], ..Default::default() };
                 step.call(Target::Group(group), request)
             }
-            Check::Replicas => {
+            Check::IdsTopic => step.call(Target::Any, metadata_of(Some(&[topic]))),
+            Check::Replicas(_) => {
                 step.call(Target::Any, metadata_of(Some(&[CONSUMER_OFFSETS.into()])))
             }
             Check::DefaultReplicas { .. } => {
                 let trial = CreateTopicsRequest { validate_only: true, ..creation(topic, None) };
                 step.call(Target::Controller, trial)
             }
-            Check::Creation { replicas } => {
+            Check::Creation { replicas, .. } => {
                 step.call(Target::Controller, creation(topic, replicas))
             }
             Check::Compaction => {
@@ -92,7 +110,7 @@ impl Check {
         called: Called,
         has_topic: bool,
     ) -> Result<Passed, Failure> {
-        let topic = &step.settings.topic;
+        let topic = step.name(self.topic());
         let doing = match self {
             Check::ForeignGroup => {
                 format!(
@@ -100,39 +118,57 @@ impl Check {
                     step.settings.foreign_group
                 )
             }
-            Check::Replicas | Check::DefaultReplicas { .. } | Check::Creation { .. } => {
+            Check::Replicas(_) | Check::DefaultReplicas { .. } | Check::Creation { .. } => {
                 format!("create topic {topic}")
             }
+            Check::IdsTopic => format!("read, write and create topic {topic}"),
             Check::Compaction => format!("describe the configs of topic {topic}"),
         };
 
         match calls::response(called, &doing)? {
             Response::DescribeGroups(groups) => {
                 check_alone(&groups, &doing)?;
-                Ok(Passed::Next(if has_topic { Check::Compaction } else { Check::Replicas }))
+                let creation = Check::Replicas(Topic::Schemas);
+                Ok(Passed::Next(if has_topic { Check::Compaction } else { creation }))
+            }
+            Response::Metadata(metadata) if matches!(self, Check::IdsTopic) => {
+                match metadata.topics.first().ok_or_else(Failure::incomplete)?.error_code {
+                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+                        Ok(Passed::Next(Check::Replicas(Topic::Ids)))
+                    }
+                    code => calls::check(code, &doing).map(|()| Passed::Ids),
+                }
             }
             Response::Metadata(metadata) => Ok(Passed::Next(match replicas(&metadata) {
-                replicas @ ..REPLICAS => Check::DefaultReplicas { replicas },
-                replicas => Check::Creation { replicas: Some(replicas) },
+                replicas @ ..REPLICAS => Check::DefaultReplicas { topic: self.topic(), replicas },
+                replicas => Check::Creation { topic: self.topic(), replicas: Some(replicas) },
             })),
-            Response::CreateTopics(trial) if let Check::DefaultReplicas { replicas } = self => {
-                let is_enough = trial.topics.first().is_some_and(|topic| {
-                    topic.error_code.is_none() && topic.replication_factor >= replicas as i16
+            Response::CreateTopics(trial)
+                if let Check::DefaultReplicas { topic, replicas } = self =>
+            {
+                let is_enough = trial.topics.first().is_some_and(|tried| {
+                    tried.error_code.is_none() && tried.replication_factor >= replicas as i16
                 });
-                Ok(Passed::Next(Check::Creation { replicas: (!is_enough).then_some(replicas) }))
+                Ok(Passed::Next(Check::Creation {
+                    topic,
+                    replicas: (!is_enough).then_some(replicas),
+                }))
             }
             Response::CreateTopics(created) => {
                 let code = created.topics.first().ok_or_else(Failure::incomplete)?.error_code;
                 if code != ErrorCode::TOPIC_ALREADY_EXISTS {
                     calls::check(code, &doing)?;
                 }
-                Ok(Passed::Next(Check::Compaction))
+                Ok(match self.topic() {
+                    Topic::Schemas => Passed::Next(Check::Compaction),
+                    Topic::Ids => Passed::Ids,
+                })
             }
             Response::DescribeConfigs(configs) => {
                 check_compacted(&configs, &doing)?;
 
                 let restored_at = value_of(&configs, RESTORED_AT).and_then(|it| it.parse().ok());
-                Ok(Passed::All { restored_at: restored_at.unwrap_or(0) })
+                Ok(Passed::Schemas { restored_at: restored_at.unwrap_or(0) })
             }
             _ => Err(Failure::incomplete()),
         }

@@ -4,5 +4,6 @@ pub(crate) mod calls;
 mod checks;
 mod fetching;
 pub(crate) mod reader;
+mod reserved_ids;
 mod transaction;
 pub(crate) mod writer;

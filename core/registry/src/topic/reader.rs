@@ -4,20 +4,22 @@
 //! begins after it sees every change that any instance has answered before. It also reads
 //! the last batch of the run before again, which shows whether the topic is still the same.
 
-use quipu_client::aborted::Aborted;
 use quipu_client::{Target, metadata_of};
-use quipu_protocol::ids::{BrokerId, Offset, ProducerId, TopicId};
-use quipu_protocol::record::{Batch, BatchError, Record};
+use quipu_protocol::ids::{BrokerId, TopicId};
+use quipu_protocol::record::Record;
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::messages::fetch::PartitionData;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
-use quipu_protocol::wire::{self, ErrorCode, Response};
+use quipu_protocol::wire::{ErrorCode, Response};
 
 use crate::interface::Effect;
 use crate::loss::{Earlier, LastBatch};
 use crate::schemas::Schemas;
-use crate::topic::calls::{self, Called, Failure, Step};
-use crate::topic::fetching::{EARLIEST, LATEST, fetch, list_offset, listed_offset, records_of};
+use crate::topic::calls::{self, Called, Failure, Step, Topic};
+use crate::topic::fetching::{
+    EARLIEST, FetchedBatch, LATEST, batches_of, fetch, fetched_part, list_offset, listed_offset,
+    unreadable,
+};
 
 /// The time between two runs that no request waits for, and the pause after a failed one.
 const POLL_MS: i64 = 5_000;
@@ -92,6 +94,11 @@ impl TopicReader {
         earlier.or(self.completed_at.map(|_| &self.schemas))
     }
 
+    /// Returns the state, if it has reached the end of a topic that has lost nothing.
+    pub(crate) fn whole_state(&self) -> Option<&Schemas> {
+        self.last_complete().filter(|_| self.earlier.is_none())
+    }
+
     /// Returns whether the topic, read to its end, lacks an id that this instance knows.
     pub(crate) fn has_lost_ids(&self) -> bool {
         let earlier = self.earlier.as_ref().filter(|_| self.completed_at.is_some());
@@ -160,14 +167,15 @@ impl TopicReader {
 
     fn ask(&mut self, step: &mut Step<'_>, stage: Stage) {
         let topic = step.settings.topic.clone();
+        let leader = step.leader(Topic::Schemas);
         let tag = match stage {
             Stage::Topic => step.call(Target::Any, metadata_of(Some(&[topic]))),
             Stage::TopicAt(broker) => {
                 step.call(Target::Broker(broker), metadata_of(Some(&[topic])))
             }
-            Stage::End => step.call(step.leader(), list_offset(topic, LATEST)),
-            Stage::Start { .. } => step.call(step.leader(), list_offset(topic, EARLIEST)),
-            Stage::Records { from, .. } => step.call(step.leader(), fetch(topic, from)),
+            Stage::End => step.call(leader, list_offset(topic, LATEST)),
+            Stage::Start { .. } => step.call(leader, list_offset(topic, EARLIEST)),
+            Stage::Records { from, .. } => step.call(leader, fetch(topic, from)),
         };
 
         self.call = Some((tag, stage));
@@ -205,10 +213,8 @@ impl TopicReader {
                 self.begin_at(step, listed_offset(&response, &doing)?);
                 end
             }
-            (Stage::Records { from, end }, Response::Fetch(fetched)) => {
-                calls::check(fetched.error_code, &doing)?;
-                let mut parts = fetched.responses.into_iter().flat_map(|topic| topic.partitions);
-                let part = parts.next().ok_or_else(Failure::incomplete)?;
+            (Stage::Records { from, end }, response) => {
+                let part = fetched_part(response, &doing)?;
 
                 if part.error_code == ErrorCode::OFFSET_OUT_OF_RANGE
                     || part.log_start_offset > self.start
@@ -219,9 +225,7 @@ impl TopicReader {
 
                 self.apply(step, part, &doing, producers)?;
                 if self.position == from {
-                    let why =
-                        format!("cannot {doing} at offset {from}: its leader sends no records");
-                    return Err(Failure::Passing(why));
+                    return Err(unreadable(&doing, from, "its leader sends no records"));
                 }
                 end
             }
@@ -340,49 +344,32 @@ impl TopicReader {
     ) -> Result<(), Failure> {
         calls::check(part.error_code, doing)?;
 
-        let listed = part.aborted_transactions.into_iter().flatten();
-        let mut aborted =
-            Aborted::new(listed.map(|it| (ProducerId(it.producer_id), Offset(it.first_offset))));
-        let mut bytes = match part.records {
-            Some(wire::Records::Held(chunks)) => chunks.concat().into(),
-            Some(wire::Records::OnDisk(_)) | None => bytes::Bytes::new(),
-        };
+        for batch in batches_of(part) {
+            let FetchedBatch { header, committed } =
+                batch.map_err(|why| unreadable(doing, self.position, &why))?;
 
-        let damaged = |at, why| Failure::Passing(format!("cannot {doing} at offset {at}: {why}"));
-
-        loop {
-            let batch = match Batch::take(&mut bytes) {
-                Ok(batch) => batch,
-                // Brokers may truncate the last batch of a response.
-                Err(BatchError::Truncated) => return Ok(()),
-                Err(error) => return Err(damaged(self.position, error.to_string())),
-            };
-            let header = batch.header();
-            let records = records_of(&batch).map_err(|why| damaged(self.position, why))?;
-
-            if self.last_batch.is_some_and(|last| last.is_replaced_by(header)) {
+            if self.last_batch.is_some_and(|last| last.is_replaced_by(&header)) {
                 self.is_outdated = true;
-                let why = "it has other records than before, as after a restore".into();
-                return Err(damaged(header.base_offset.0, why));
+                let why = "it has other records than before, as after a restore";
+                return Err(unreadable(doing, header.base_offset.0, why));
             }
 
-            // An abort marker that is read again still ends its transaction.
-            let is_aborted = aborted.hides(header, records.first());
             if header.next_offset().0 <= self.position {
                 continue;
             }
             if let Some(earlier) = &mut self.earlier {
                 earlier.is_cut |=
-                    earlier.last_batch.is_some_and(|last| last.is_replaced_by(header));
+                    earlier.last_batch.is_some_and(|last| last.is_replaced_by(&header));
             }
 
-            if !is_aborted {
+            if let Some(records) = committed {
                 records.iter().for_each(|record| self.apply_record(step, record));
                 producers.push((header.producer_id.0, header.producer_epoch));
             }
             self.position = header.next_offset().0;
-            self.last_batch = Some(LastBatch::of(header));
+            self.last_batch = Some(LastBatch::of(&header));
         }
+        Ok(())
     }
 
     fn apply_record(&mut self, step: &mut Step<'_>, record: &Record) {

@@ -1,4 +1,4 @@
-//! The requests of one transaction with one batch, and their responses.
+//! The requests of one transaction with one batch for each topic, and their responses.
 
 use quipu_client::Target;
 use quipu_protocol::ids::ProducerId;
@@ -15,7 +15,7 @@ use quipu_protocol::wire::{ErrorCode, Response};
 
 use crate::error::ApiError;
 use crate::records::NewRecord;
-use crate::topic::calls::{self, Called, Failure, Step};
+use crate::topic::calls::{self, Called, Failure, Step, Topic};
 use crate::topic::reader::Producer;
 
 /// The time after which the coordinator aborts the transaction of an instance that has died.
@@ -55,37 +55,48 @@ pub(super) fn fenced(step: &Step<'_>, called: Called) -> Result<Producer, Failur
     Ok((response.producer_id, response.producer_epoch))
 }
 
-pub(super) fn begin(step: &mut Step<'_>, producer: Producer) -> u64 {
-    let topic = AddPartitionsToTxnTopic { name: step.settings.topic.clone(), partitions: vec![0] };
+pub(super) fn begin(step: &mut Step<'_>, producer: Producer, topics: &[Topic]) -> u64 {
+    let added =
+        |topic: &Topic| AddPartitionsToTxnTopic { name: step.name(*topic), partitions: vec![0] };
     let request = AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: transactional_id(step),
         v3_and_below_producer_id: producer.0,
         v3_and_below_producer_epoch: producer.1,
-        v3_and_below_topics: vec![topic],
+        v3_and_below_topics: topics.iter().map(added).collect(),
         ..Default::default()
     };
 
     step.call(coordinator(step), request)
 }
 
-pub(super) fn begun(step: &Step<'_>, called: Called) -> Result<(), Failure> {
-    let doing = format!("write to topic {}", step.settings.topic);
+/// Returns the result for one topic. It passes if it was left out for another topic's error.
+pub(super) fn begun(step: &Step<'_>, topic: Topic, called: Called) -> Result<(), Failure> {
+    let name = step.name(topic);
+    let doing = format!("write to topic {name}");
     let Response::AddPartitionsToTxn(response) = calls::response(called, &doing)? else {
         return Err(Failure::incomplete());
     };
 
-    let topics = response.results_by_topic_v3_and_below.iter();
+    let topics = response.results_by_topic_v3_and_below.iter().filter(|it| it.name == name);
     let result = topics.flat_map(|topic| &topic.results_by_partition).next();
-    calls::check(result.ok_or_else(Failure::incomplete)?.partition_error_code, &doing)
+    match result.ok_or_else(Failure::incomplete)?.partition_error_code {
+        ErrorCode::OPERATION_NOT_ATTEMPTED => Ok(()),
+        code => calls::check(code, &doing),
+    }
 }
 
-pub(super) fn produce(step: &mut Step<'_>, producer: Producer, records: &[NewRecord]) -> u64 {
+pub(super) fn produce(
+    step: &mut Step<'_>,
+    producer: Producer,
+    topic: Topic,
+    records: &[NewRecord],
+) -> u64 {
     let mut batch =
         BatchBuilder::new().producer(ProducerId(producer.0), producer.1, 0).transactional();
     records.iter().for_each(|(key, value)| batch.push(step.now.wall, Some(key), value.as_deref()));
 
-    let topic = TopicProduceData {
-        name: step.settings.topic.clone(),
+    let data = TopicProduceData {
+        name: step.name(topic),
         partition_data: vec![PartitionProduceData {
             index: 0,
             records: Some(batch.build().to_bytes()),
@@ -96,15 +107,15 @@ pub(super) fn produce(step: &mut Step<'_>, producer: Producer, records: &[NewRec
         transactional_id: Some(transactional_id(step)),
         acks: -1,
         timeout_ms: calls::CALL_MS as i32,
-        topic_data: vec![topic],
+        topic_data: vec![data],
     };
 
-    step.call(step.leader(), request)
+    step.call(step.leader(topic), request)
 }
 
 /// Returns the offset of the batch.
-pub(super) fn produced(step: &Step<'_>, called: Called) -> Result<i64, Failure> {
-    let topic = &step.settings.topic;
+pub(super) fn produced(step: &Step<'_>, topic: Topic, called: Called) -> Result<i64, Failure> {
+    let topic = step.name(topic);
     let doing = format!("write to topic {topic}");
     let Response::Produce(response) = calls::response(called, &doing)? else {
         return Err(Failure::incomplete());

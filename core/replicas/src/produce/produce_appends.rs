@@ -317,6 +317,7 @@ fn validate_and_append(
     {
         let why = "the batch belongs to no transaction, but its producer has an open one in this \
                    partition";
+        step.warn(format!("refused a batch of producer {}: {why}", batch.header().producer_id.0));
         return Err((ErrorCode::INVALID_TXN_STATE, why.into()));
     }
 

@@ -43,7 +43,7 @@ pub(crate) struct Client {
     brokers: RefCell<BTreeSet<i32>>,
     /// The broker that is asked for metadata first.
     preferred: Cell<Option<i32>>,
-    /// Whether the brokers have refused the login, as after a change of the password.
+    /// Whether a broker has ever refused the login, as after a change of the password.
     is_refused: Cell<bool>,
 }
 
@@ -70,6 +70,19 @@ impl Client {
         let settings = ClientSettings { first_bootstrap, ..self.settings.clone() };
 
         connect(&settings, &self.security).with_timeout(LONG_TIMEOUT).beside(&self.admin)
+    }
+
+    /// Logs in again, since brokers check a password only on a new connection.
+    pub(crate) async fn repeat_login(&self) {
+        let connection = self.for_change().await.with_timeout(TIMEOUT);
+
+        self.note_refusal(connection.metadata(Some(&[])).await.as_ref().err());
+    }
+
+    fn note_refusal(&self, error: Option<&AdminError>) {
+        if error.is_some_and(AdminError::is_login_refused) {
+            self.is_refused.set(true);
+        }
     }
 
     pub(crate) fn broker_ids(&self) -> BTreeSet<i32> {
@@ -130,7 +143,7 @@ impl Client {
         };
         let asked = candidates.into_iter().map(|broker| Box::pin(ask(broker)));
         let answer = select_ok(asked).await;
-        self.is_refused.set(answer.as_ref().is_err_and(AdminError::is_login_refused));
+        self.note_refusal(answer.as_ref().err());
         let ((broker, mut metadata), _) = answer?;
 
         metadata.brokers.sort_by_key(|broker| broker.node_id);

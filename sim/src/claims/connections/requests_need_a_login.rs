@@ -1,6 +1,6 @@
 //! S30: a listener with SASL takes requests exactly while a login lasts, and under the name of its
 //! user. A login lasts until the next handshake, or for `connections.max.reauth.ms`. The time at
-//! which a request is read decides.
+//! which a request is read decides. The deletion of a SCRAM user ends its logins within a second.
 
 use std::collections::BTreeMap;
 
@@ -23,32 +23,48 @@ struct Connection {
     reauth_ms: u64,
     /// The user that the client has named last.
     user: String,
+    mechanism: String,
     logged_in_at: Option<Instant>,
+    /// Since when each frame has found its SCRAM user deleted.
+    deleted_at: Option<Instant>,
 }
 
 impl Connection {
     fn has_login(&self, now: Instant) -> bool {
-        self.logged_in_at
-            .is_some_and(|at| self.reauth_ms == 0 || now.0 - at.0 <= self.reauth_ms * 1_000)
+        let lasts = |at: Instant| self.reauth_ms == 0 || now.0 - at.0 <= self.reauth_ms * 1_000;
+
+        self.logged_in_at.is_some_and(lasts)
+            && self.deleted_at.is_none_or(|at| now <= at.after_ms(1_000))
     }
 
     fn checked(
         &mut self,
-        now: Instant,
+        spot: &Spot<'_>,
         message: Message,
         step: &FrameAction,
     ) -> Result<Finding, String> {
+        let now = spot.now;
         let accepted_at = login_messages::is_accepted(step).then_some(now);
 
+        let mut users = spot.security.credentials.keys();
+        let is_deleted = self.mechanism.starts_with("SCRAM")
+            && !users.any(|(user, scram)| *user == self.user && scram.name() == self.mechanism);
+        self.deleted_at = is_deleted.then(|| self.deleted_at.unwrap_or(now));
+
         match message {
-            Message::Handshake(_) => self.logged_in_at = None,
+            Message::Handshake(mechanism) => {
+                self.mechanism = mechanism;
+                self.logged_in_at = None;
+            }
             Message::Plain(identity) => {
                 self.user = identity.user;
                 self.logged_in_at = accepted_at;
             }
             Message::ScramFirst(identity) => self.user = identity.user,
             Message::ScramProof => self.logged_in_at = accepted_at,
-            Message::Request if self.has_login(now) && !matches!(step, FrameAction::Pass) => {
+            Message::Request
+                if self.has_login(now) && !is_deleted && !matches!(step, FrameAction::Pass) =>
+            {
                 return Err(format!("a request of {} is refused while the login lasts", self.user));
             }
             Message::Request | Message::Negotiation => {}
@@ -76,7 +92,7 @@ impl ConnectionClaim for RequestsNeedALogin {
 
         match traffic {
             Traffic::Checked { frame, step } => {
-                connection.checked(spot.now, login_messages::read(frame), step)
+                connection.checked(spot, login_messages::read(frame), step)
             }
             Traffic::Read { client, .. } if !connection.has_login(spot.now) => Err(format!(
                 "a request of {} is taken without a login, or after its end",
@@ -125,6 +141,23 @@ mod tests {
         bench.now_ms = 1_001;
         assert!(bench.read("alice", &produce(10), 0).is_err());
         assert!(bench.checked(&produce(10), &refused()).is_ok());
+    }
+
+    #[test]
+    fn login_ends_a_second_after_its_scram_user() {
+        let mut bench = Bench::new(RequestsNeedALogin::default());
+        bench.see(&Traffic::Secured { reauth_ms: 0 }).unwrap();
+        for frame in [handshake("SCRAM-SHA-256"), message("n,,n=alice,r=secret"), message("c=biws")]
+        {
+            bench.checked(&frame, &accepted()).unwrap();
+        }
+
+        // The metadata has no such user.
+        assert!(bench.checked(&produce(10), &refused()).is_ok());
+        assert!(bench.read("alice", &produce(10), 0).is_ok());
+
+        bench.now_ms = 1_001;
+        assert!(bench.read("alice", &produce(10), 0).is_err());
     }
 
     #[test]

@@ -2,7 +2,8 @@
 //! instance finds it at once.
 //!
 //! Damage to `_schemas` excuses the ids that were stored after the damage, and those of deleted
-//! versions. Lost metadata excuses all ids.
+//! versions. Lost metadata excuses all ids, and so does damage to the topic of ids if `_schemas` is
+//! then deleted.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,9 @@ use quipu_client::TopicPartition;
 
 use crate::claims::Verdict;
 use crate::history::History;
-use crate::history::schemas::{AnsweredSchema, DOOMED, SCHEMAS_TOPIC, SchemaHistory, SchemaLookup};
+use crate::history::schemas::{
+    AnsweredSchema, DOOMED, IDS_TOPIC, SCHEMAS_TOPIC, SchemaHistory, SchemaLookup,
+};
 
 /// Checks the claim.
 pub fn check(history: &History) -> Verdict {
@@ -58,7 +61,11 @@ fn is_promised(history: &History, answer: &AnsweredSchema) -> bool {
     let lost_from = history.excused.get(&TopicPartition::new(SCHEMAS_TOPIC, 0));
     let has_moved = answer.version.subject == DOOMED || history.schemas.is_topic_deleted;
 
+    let has_lost_both = history.schemas.is_topic_deleted
+        && history.excused.contains_key(&TopicPartition::new(IDS_TOPIC, 0));
+
     !history.lost_metadata
+        && !has_lost_both
         && lost_from.is_none_or(|from| answer.stored_below <= *from && !has_moved)
 }
 

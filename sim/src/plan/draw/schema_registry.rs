@@ -9,6 +9,7 @@ use crate::workload::schema_registrar::{INSTANCES, SchemaRegistrarPlan};
 
 const REGISTRY_PERCENT: u64 = 8;
 const DELETION_PERCENT: u64 = 30;
+const NEWCOMER_PERCENT: u64 = 70;
 const STATE_PARTITIONS: &str = "transaction.state.log.num.partitions";
 
 /// Adds the instances. They have their own random numbers, so the rest of the plan does not change.
@@ -21,7 +22,9 @@ pub(crate) fn with_drawn_registry(mut plan: Plan) -> Plan {
     let every_ms = (plan.load_ms / between(rng, 20, 100)).max(20);
     let topic_configs = if rng.percent(60) { eager_compaction(rng) } else { Vec::new() };
 
-    let has_deletion = Rng::new(plan.seed ^ 0x736c_6970).percent(DELETION_PERCENT);
+    let slips = &mut Rng::new(plan.seed ^ 0x736c_6970);
+    let has_deletion = slips.percent(DELETION_PERCENT);
+    let starts_newcomer = slips.percent(NEWCOMER_PERCENT);
 
     for index in 0..INSTANCES {
         let user = plan.users.len();
@@ -29,6 +32,7 @@ pub(crate) fn with_drawn_registry(mut plan: Plan) -> Plan {
             every_ms,
             topic_configs: topic_configs.clone(),
             deletes_topic: has_deletion && index == 0,
+            starts_newcomer,
         };
         let does = Deeds::RegisterSchemas(own);
 

@@ -74,6 +74,22 @@ fn print_skips_damaged_bytes() {
 }
 
 #[test]
+fn topic_chooses_what_is_listed_and_printed() {
+    let (cluster, tail) = with_damaged_tail();
+    let of_topic = |words: &[&str], topic| {
+        Told::of(quipu().arg("log").args(words).args(["--topic", topic]).arg(cluster.home(1)))
+    };
+    let paths = |topic| of_topic(&["list", "--format", "paths"], topic).text;
+
+    assert_eq!(Path::new(paths(TOPIC).trim()), tail);
+    assert!(of_topic(&["print"], TOPIC).text.contains("ecord 4"));
+
+    assert_eq!(paths("other").trim(), "");
+    let refused = of_topic(&["print"], "other");
+    assert!(refused.code == 1 && refused.text.contains("nothing of topic other"), "{refused:?}");
+}
+
+#[test]
 fn live_log_is_not_removed() {
     let (cluster, tail) = with_damaged_tail();
     let segment = first_segment(&cluster.home(1));

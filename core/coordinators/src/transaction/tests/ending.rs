@@ -39,10 +39,10 @@ fn a_repeated_end_gives_the_same_result_and_never_the_other() {
             let first = w.end(version, "x", a, committed);
             let error = |w: &mut World, committed| w.end(version, "x", a, committed).error_code;
             assert_eq!(error(&mut w, committed), ErrorCode::CONCURRENT_TRANSACTIONS);
-            assert_eq!(error(&mut w, !committed), ErrorCode::INVALID_TXN_STATE);
+            assert_eq!(error(&mut w, !committed), reversal_error(version, committed));
             w.write_markers();
             assert_eq!(w.end(version, "x", a, committed), first, "version {version}");
-            assert_eq!(error(&mut w, !committed), ErrorCode::INVALID_TXN_STATE);
+            assert_eq!(error(&mut w, !committed), reversal_error(version, committed));
             assert!(w.markers.is_empty(), "a retry writes no markers");
         }
     }
@@ -66,13 +66,27 @@ fn with_version_2_a_late_end_does_not_end_the_next_transaction() {
 fn with_version_2_an_empty_transaction_can_be_aborted_and_not_committed() {
     let mut w = World::new();
     let a = w.producer("x");
-    assert_eq!(w.end(V2, "x", a, true).error_code, ErrorCode::INVALID_TXN_STATE);
+    assert_eq!(w.end(V2, "x", a, true).error_code, ErrorCode::TRANSACTION_ABORTABLE);
     assert_eq!(w.end(V1, "x", a, false).error_code, ErrorCode::INVALID_TXN_STATE);
     let b = next(&w.end(V2, "x", a, false));
     assert_eq!(
         (b.epoch, w.state("x").as_str(), w.markers.len()),
         (a.epoch + 1, "CompleteAbort", 0)
     );
+}
+
+#[test]
+fn a_refusal_is_logged_with_the_state_and_waits_for_a_record() {
+    let mut w = World::new();
+    let a = w.producer("x");
+    let records = w.log.len();
+
+    w.end(V1, "x", a, true);
+
+    assert_eq!(w.log.len(), records + 1, "a deposed coordinator cannot commit it");
+    for part in ["\"x\"", "a commit with INVALID_TXN_STATE", "is Empty", "in epoch 0"] {
+        assert!(w.warnings[0].contains(part), "{:?}", w.warnings);
+    }
 }
 
 #[test]

@@ -45,6 +45,7 @@ pub(super) struct World {
     pub log: Vec<(CoordinatorRecord, Timestamp)>,
     /// The markers that were sent and not reported yet.
     pub markers: Vec<Markers>,
+    pub warnings: Vec<String>,
     answers: BTreeMap<u64, Response>,
     asked: u64,
     next_id: i64,
@@ -67,6 +68,7 @@ impl World {
             now: Now { mono: Instant(1_000_000), wall: START },
             log: Vec::new(),
             markers: Vec::new(),
+            warnings: Vec::new(),
             answers: BTreeMap::new(),
             asked: 0,
             next_id: 1000,
@@ -86,6 +88,7 @@ impl World {
             let before = self.answers.insert(answer.to.connection().0, answer.response);
             assert!(before.is_none(), "request {} is answered twice", answer.to.connection().0);
         }
+        self.warnings.extend(outcome.decision.warnings);
         self.markers.extend(outcome.markers);
         while self.transactions.wants_producer_id() {
             self.next_id += 1;
@@ -239,6 +242,16 @@ impl World {
 
 pub(super) fn topic(name: &str, partitions: &[i32]) -> ap::AddPartitionsToTxnTopic {
     ap::AddPartitionsToTxnTopic { name: name.into(), partitions: partitions.into() }
+}
+
+/// Returns the error for the opposite of the end that a transaction has had. With version 2, a commit
+/// after an abort looks like one after a timeout.
+pub(super) fn reversal_error(version: i16, was_committed: bool) -> ErrorCode {
+    if version == V2 && !was_committed {
+        ErrorCode::PRODUCER_FENCED
+    } else {
+        ErrorCode::INVALID_TXN_STATE
+    }
 }
 
 /// Returns the producer id and epoch of an EndTxn response.

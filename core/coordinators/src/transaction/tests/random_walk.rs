@@ -224,7 +224,7 @@ impl Run {
         let verdict = if commit { Verdict::Commit } else { Verdict::Abort };
         let other = !commit;
         let reversed = self.w.end(version, IDS[id], producer, other).error_code;
-        assert_eq!(reversed, ErrorCode::INVALID_TXN_STATE, "a decision is final");
+        assert_eq!(reversed, reversal_error(version, commit), "a decision is final");
         if let Some(number) = open {
             self.transactions[number].told = Some(verdict);
         }

@@ -20,11 +20,16 @@ fn a_transaction_that_times_out_is_aborted() {
 
     for _ in 0..2 {
         assert_eq!(w.add("x", a, &[2]), ErrorCode::PRODUCER_FENCED);
-        assert_eq!(w.end(V2, "x", a, true).error_code, ErrorCode::INVALID_TXN_STATE);
+        assert_eq!(w.end(V2, "x", a, true).error_code, ErrorCode::PRODUCER_FENCED);
         assert_eq!(w.end(V1, "x", a, true).error_code, ErrorCode::PRODUCER_FENCED);
         assert_eq!(w.end(V1, "x", a, false).error_code, ErrorCode::PRODUCER_FENCED);
         w.write_markers();
     }
+    assert!(
+        matches!(&w.warnings[..], [only] if only.contains("has timed out")),
+        "{:?}",
+        w.warnings
+    );
 }
 
 /// Returns a new coordinator, after the transaction of a producer in this epoch has timed out.
@@ -46,6 +51,8 @@ fn timed_out(epoch: i16) -> (World, Producer) {
 fn a_producer_goes_on_once_it_aborts_what_has_timed_out() {
     for epoch in [0, LAST_EPOCH] {
         let (mut w, before) = timed_out(epoch);
+        assert_eq!(w.end(V2, "x", before, true).error_code, ErrorCode::PRODUCER_FENCED);
+
         let after = next(&w.end(V2, "x", before, false));
         assert_eq!(next(&w.end(V2, "x", before, false)), after, "a retry gets the same");
 
@@ -86,6 +93,7 @@ fn a_jump_of_the_wall_clock_aborts_no_transaction() {
     let a = w.producer("x");
     w.add("x", a, &[0]);
     w.now.wall.0 += DAY as i64;
+    w.add("x", a, &[1]);
     w.pass(40_000);
     assert_eq!(w.state("x"), "Ongoing");
 }

@@ -13,6 +13,7 @@ done
 if [[ $HAS_REGISTRY == true ]]; then
   allow() { quipu acl add --allow registry $patience "$@"; }
   allow --topic _schemas --operation Read --operation Write --operation Create --operation DescribeConfigs
+  allow --topic __schemas_ids --operation Read --operation Write --operation Create
   allow --transactional-id quipu-schema-registry-_schemas --operation Write
   allow --group schema-registry --topic __consumer_offsets --operation Describe
 fi
