@@ -99,7 +99,7 @@ groups:
         annotations:
           summary: "A replica that may lack committed records has become a leader."
           action: >-
-            Find the partition in the controller's log, and tell the owners of its topic. Replicas that return
+            `quipu cluster health` names the partition: tell the owners of its topic. Replicas that return
             keep the lost records in .diverged files.
 
   - name: quipu-disks
@@ -257,9 +257,9 @@ groups:
         labels: {severity: critical}
         annotations:
           health: records_lost
-          summary: "A start has truncated records that no other replica had ({{ $labels.instance }})."
+          summary: "Acknowledged records are lost, or may be ({{ $labels.instance }})."
           action: >-
-            Check the disk, and repeat the lost writes. `quipu cluster health` has the details.
+            `quipu cluster health` has the details. Repeat the lost writes, and run `quipu cluster acknowledge-losses`.
 
       - alert: QuipuLeaderLacksRecords
         expr: quipu_problems{job="quipu",code="leader_lacks_records"} > 0
@@ -429,7 +429,8 @@ groups:
           health: records_diverged
           summary: "A broker has kept records that the cluster lacks ({{ $labels.instance }})."
           action: >-
-            Read them with `quipu log print`. `quipu cluster health` has the details.
+            Read them with `quipu log print`, and then remove them with `quipu log remove`. `quipu cluster health`
+            has the details.
 
       - alert: QuipuCommitDoubtful
         expr: quipu_problems{job="quipu",code="commit_doubtful"} > 0

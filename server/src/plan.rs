@@ -108,10 +108,7 @@ impl Draft {
             warnings.push(NO_ZOOKEEPER.to_string());
         }
 
-        warnings.extend(log_dirs::overridden_list(&settings, &layers));
-        if data_dir(&settings).is_ok_and(|dir| dir.join("meta.properties").exists()) {
-            warnings.extend(initial_users::unchanged_passwords(&layers));
-        }
+        warnings.extend(warnings_about_directories(&settings, &layers));
 
         if is_alone && args.recover_quorum {
             return Err(vec![PlanError::RecoverQuorumAlone]);
@@ -181,6 +178,14 @@ impl Draft {
         }
         Ok(Plan { start: self.start, protection: self.protection, ..Plan::of(self.settings)? })
     }
+}
+
+/// Returns the warnings about settings that the log directories make ineffective.
+fn warnings_about_directories(settings: &Settings, layers: &[Vec<Given>]) -> Vec<String> {
+    let has_run = data_dir(settings).is_ok_and(|dir| dir.join("meta.properties").exists());
+    let passwords = initial_users::unchanged_passwords(layers).filter(|_| has_run);
+
+    log_dirs::overridden_list(settings, layers).into_iter().chain(passwords).collect()
 }
 
 /// Returns the settings of the file, the environment and the flags. Later ones take precedence.

@@ -284,7 +284,7 @@ impl UnderWay {
             StoreOp::KeepTail { .. } | StoreOp::KeepOutdatedTail { .. } => {
                 noted("log: a diverged tail is kept", "diverged tail")
             }
-            StoreOp::ListKept => "kept records",
+            StoreOp::ListKept | StoreOp::ExpireTail { .. } => "kept records",
             StoreOp::Remember(..) => "state file",
             StoreOp::ForgetCrash => "crash file",
             StoreOp::Trim { log, start } => {

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The names of the rare situations. If no run ever reaches one, the plans have a gap.
-pub const NAMES: [&str; 109] = [
+pub const NAMES: [&str; 111] = [
     "answer: a duplicate",
     "answer: a duplicate of an earlier life",
     "answer: a fenced producer epoch",
@@ -74,6 +74,8 @@ pub const NAMES: [&str; 109] = [
     "log: the group's cut back",
     "log: the metadata's cut back",
     "log: trimmed to its end",
+    "loss: a broker truncates what it has acknowledged with acks=1",
+    "loss: an operator acknowledges it",
     "operators: a broker in maintenance is safe to stop",
     "operators: a broker is decommissioned",
     "operators: a disk is emptied",

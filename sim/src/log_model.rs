@@ -265,6 +265,7 @@ impl BrokerModel {
             | StoreOp::ForgetCrash
             | StoreOp::Remember(..)
             | StoreOp::ListKept
+            | StoreOp::ExpireTail { .. }
             | StoreOp::Compacted { .. }
             | StoreOp::HighWatermarks { .. }
             | StoreOp::Tidy { .. }

@@ -9,8 +9,9 @@ fn each_code_about_the_cluster_has_an_alert() {
     let annotations = ALERTS.lines().filter_map(|line| line.trim().strip_prefix("health: "));
     let alerted: Vec<&str> = annotations.flat_map(str::split_whitespace).collect();
 
-    // The others are about the tool that asks.
-    let expected = Code::ALL.iter().filter(|it| !matches!(it, Code::NotAuthorized | Code::Unknown));
+    // These are about the tool that asks, or need no action.
+    let exempt = [Code::NotAuthorized, Code::Unknown, Code::TailsKept];
+    let expected = Code::ALL.iter().filter(|it| !exempt.contains(it));
     let mut expected: Vec<&str> = expected.map(|code| code.name()).collect();
 
     expected.retain(|name| !alerted.contains(name));

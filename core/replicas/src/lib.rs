@@ -68,6 +68,7 @@ use quipu_storage::ops::{KeptRecords, Recovered, StateFile};
 use crate::cleanup::clock_steps::ClockSteps;
 use crate::cleanup::compaction::Compactions;
 use crate::counters::Counters;
+use crate::damage::loss_ledger::LossLedger;
 use crate::damage::scrubber::Scrubber;
 use crate::disks::disk_timing::DiskStall;
 use crate::disks::failing_logs::FailingLogs;
@@ -123,6 +124,7 @@ pub struct Replicas {
     set_aside: BTreeMap<LogDirId, Vec<KeptRecords>>,
     /// The logs of deleted topics that stay until the bucket has their ends.
     deleted: BTreeMap<LogId, DeletedLog>,
+    losses: LossLedger,
 
     // Work in the background.
     tasks: PeriodicTasks,
@@ -213,6 +215,7 @@ impl Replicas {
             next_hand_over: Instant::default(),
             set_aside: std::mem::take(&mut found.set_aside),
             deleted: BTreeMap::new(),
+            losses: LossLedger::load(found.state_files.get(&StateFile::Losses)),
             tasks: PeriodicTasks::default(),
             clock_steps: ClockSteps::new(found),
             scrubber: Scrubber::new(found.state_files.get(&StateFile::ScrubPosition)),

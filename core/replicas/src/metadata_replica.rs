@@ -18,7 +18,6 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::ops::{RecoveredLog, StateFile, StoreOp};
 
 use crate::cleanup::deletions::Deletion;
-use crate::damage::truncation_reports::Losses;
 use crate::disks::failing_logs::Access;
 use crate::disks::truncate_retry;
 use crate::lanes::lane::{Append, Completion};
@@ -41,7 +40,6 @@ pub(crate) struct MetadataReplica {
     bytes_since_snapshot: u64,
     /// Whether the log has changed since the quorum last looked at it.
     pub(crate) has_changed: bool,
-    pub(crate) losses: Losses,
 }
 
 /// What the disk has done that concerns the metadata log or the quorum.
@@ -91,15 +89,15 @@ impl Replicas {
         found: &RecoveredLog,
     ) {
         self.found.metadata_tail.clone_from(&found.truncated);
-        let mut losses = self.found.report_metadata_losses(step, found);
+        let mut truncated = self.found.report_metadata_losses(step, found);
 
         if metadata.has_other_voters() {
             self.found.warn_of_lost_metadata(step);
         } else {
-            losses.leads(found.end);
+            truncated.leads(&mut self.losses, ID, found.end);
         }
 
-        self.keep_metadata_log(Log::recovered(found), losses);
+        self.keep_metadata_log(Log::recovered(found));
     }
 
     /// Creates an empty metadata log.
@@ -109,18 +107,16 @@ impl Replicas {
         self.lanes
             .store(step, StoreOp::Create { log: ID, name, index_interval_bytes: 4096, known_at });
 
-        let losses = self.metadata_replica.take().map(|before| before.losses);
-        self.keep_metadata_log(Log::empty(ID), losses.unwrap_or_default());
+        self.keep_metadata_log(Log::empty(ID));
     }
 
-    fn keep_metadata_log(&mut self, log: Log, losses: Losses) {
+    fn keep_metadata_log(&mut self, log: Log) {
         self.metadata_replica = Some(MetadataReplica {
             log,
             quorum_high_watermark: Offset(0),
             end_at_start: Offset(0),
             bytes_since_snapshot: 0,
             has_changed: false,
-            losses,
         });
     }
 

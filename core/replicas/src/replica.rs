@@ -13,7 +13,7 @@ use quipu_step::log_line::{LogLine, Subject};
 
 use crate::cleanup::compaction::CompactionFailure;
 use crate::condition::Condition;
-use crate::damage::truncation_reports::Losses;
+use crate::damage::truncation_reports::StartTruncation;
 use crate::fetch::fetch_id::FetchId;
 use crate::produce::forgotten_producers::ForgottenInLog;
 use crate::waiting::delayed_answers::AnswerPart;
@@ -43,6 +43,8 @@ pub struct Replica {
     /// The end of the committed metadata when the last record was appended. A broker that has
     /// registered since has restarted, and its disk may have lost that record.
     pub(crate) appended_at: Offset,
+    /// The end of the last batch that this run has acknowledged with acks=1.
+    pub(crate) acknowledged_alone: Offset,
     /// Whether an operator may have put the log here, and nothing was appended since.
     pub(crate) is_unrecorded: bool,
 
@@ -61,7 +63,7 @@ pub struct Replica {
     pub(crate) stored_high_watermark: Option<Offset>,
     /// Whether the partition has no leader, so that an election needs a report about this log.
     pub(crate) is_leaderless: bool,
-    pub(crate) losses: Losses,
+    pub(crate) truncated: StartTruncation,
     pub(crate) forgotten: ForgottenInLog,
     pub(crate) compaction: CompactionFailure,
 }
@@ -85,6 +87,7 @@ impl Replica {
             copy: None,
             heard: (Offset(0), Offset(0)),
             appended_at: Offset(0),
+            acknowledged_alone: Offset(0),
             is_unrecorded: false,
             waiters: Waiters::default(),
             local: Waiters::default(),
@@ -93,7 +96,7 @@ impl Replica {
             after_crash: None,
             stored_high_watermark: None,
             is_leaderless: false,
-            losses: Losses::default(),
+            truncated: StartTruncation::default(),
             forgotten: ForgottenInLog::default(),
             compaction: CompactionFailure::default(),
         }

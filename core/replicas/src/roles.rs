@@ -8,7 +8,7 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cache::delta::MetadataDelta;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_metadata::cluster::partition::PartitionState;
-use quipu_protocol::ids::{LeaderEpoch, LogId};
+use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
 use quipu_protocol::wire::ErrorCode;
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
@@ -18,6 +18,7 @@ use quipu_storage::placement::LogDirState;
 use crate::cleanup::deletions::Deletion;
 use crate::cleanup::log_removal;
 use crate::cleanup::log_removal::{Contents, Proof};
+use crate::damage::loss_ledger::Loss;
 use crate::damage::{salvaged_transactions, staying_replicas};
 use crate::disks::log_placement;
 use crate::replica::Replica;
@@ -336,7 +337,7 @@ fn lead_partition(
     }
 
     partition.role = Role::Leads(Leading::new(step.now.mono, &given, &partition.log));
-    partition.losses.leads(partition.log.end());
+    partition.truncated.leads(&mut replicas.losses, log, partition.log.end());
     partition.forgotten.leads(metadata.image(), &partition.log);
 
     salvaged_transactions::abort(metadata, replicas, step, log);
@@ -362,6 +363,7 @@ fn close_log(
 
     // The partition may come back to this broker before the work that is under way has ended.
     replicas.scrubber.forget(log);
+    replicas.losses.forget_log(log);
     replicas.failing.leadership_ended(log);
     replicas.forget_compaction(log);
     replicas.tasks.checkpoints.forget(log);
@@ -443,16 +445,15 @@ fn recreate_replaced(
 
     let subject = Subject::partition(&topic, log.partition);
     let was = format!("{topic}-{} was on the replaced disk of {path}", log.partition);
-    let mut replica = Replica::new(Log::empty(log), topic);
 
     if may_go {
         step.info(subject.line(format!("{was}: it is copied again from its leader")));
     } else {
         let description = format!("{was}: it begins again, and its records are lost");
         step.warn(subject.line(description.clone()));
-        replica.losses.lost = Some(description);
+        replicas.losses.note(Loss::new(log, &topic, Offset(0)..Offset(0), description));
     }
 
-    make_log(metadata, replicas, step, replica);
+    make_log(metadata, replicas, step, Replica::new(Log::empty(log), topic));
     true
 }

@@ -130,6 +130,7 @@ impl Replicas {
         }
 
         self.keep_starts(metadata, step);
+        self.store_losses(metadata, step);
         self.forget_crash_when_verified(metadata, step);
     }
 

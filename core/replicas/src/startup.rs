@@ -167,6 +167,7 @@ impl Replicas {
             stray_logs::remove_stray_log(metadata, self, step, found);
         }
 
+        self.note_damaged_journal(metadata);
         log_placement::partitions_opened(self, step);
         periodic_tasks::start_timers(metadata, self, step);
         scrubber::start(metadata, self, step.now.mono);
@@ -199,10 +200,16 @@ pub(crate) fn open_partition(
 
     let high = replicas.found.high_watermarks.get(&log).copied().unwrap_or_default();
     let is_truncated = match &found {
-        Some(found) => {
-            replicas.found.report_truncation(step, &mut replica.losses, &replica.topic, found, high)
+        Some(found) => replicas.found.report_truncation(
+            step,
+            &mut replica.truncated,
+            &replica.topic,
+            found,
+            high,
+        ),
+        None => {
+            replicas.found.report_missing(step, &mut replica.truncated, &replica.topic, log, high)
         }
-        None => replicas.found.report_missing(step, &mut replica.losses, &replica.topic, log, high),
     };
     let dir = replicas.lanes.placements.get(log).map(|placement| placement.dir);
     let synced_to =

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_base::health::problem::{NamedPartition, Problem};
+use quipu_base::text::counted;
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::{BrokerId, LogDirId, LogId, TopicId};
 use quipu_protocol::time::Instant;
@@ -11,6 +12,7 @@ use quipu_storage::placement::{LogDirState, Placement};
 
 use crate::Replicas;
 use crate::cleanup::kept_records;
+use crate::condition::Condition;
 use crate::counters::{Produced, ReplicaChanges};
 use crate::damage::scrubber;
 use crate::disks::{offline_dirs, usage_reports};
@@ -18,6 +20,8 @@ use crate::replica::Replica;
 
 /// A reassignment is a problem once it has copied nothing for so many intervals of the balancer.
 const STALLED_INTERVALS: u32 = 2;
+/// The most logs that are described because they are ahead of their leaders.
+const AHEAD_DESCRIBED: usize = 20;
 
 impl Replicas {
     /// Returns the directories that are offline or full, and the logs that keep failing.
@@ -48,18 +52,24 @@ impl Replicas {
 
     /// Returns the records that are lost, damaged or set aside.
     pub fn record_problems(&self, metadata: &Metadata) -> Vec<Problem> {
-        let image = metadata.image();
-        let mut problems = self.loss_problems(metadata);
+        let mut problems = Vec::from_iter(self.losses().map(Problem::Losses));
+
+        let mut ahead = self.partitions.values().filter_map(|replica| {
+            let Condition::AheadOfLeader { why, .. } = &replica.condition else { return None };
+            let partition = Some((replica.topic.clone(), replica.log.id().partition));
+            let report = format!("{replica} is offline: {why}");
+            Some(Problem::LeaderLacksRecords { partition, report })
+        });
+        problems.extend(ahead.by_ref().take(AHEAD_DESCRIBED));
+        if let more @ 1.. = ahead.count() {
+            let report = format!("the same holds for {}", counted(more, "more partition"));
+            problems.push(Problem::LeaderLacksRecords { partition: None, report });
+        }
 
         let damaged = self.named(self.damaged_logs());
         problems.extend(damaged.map(|partitions| Problem::LogDamaged { partitions }));
 
-        let unclaimed = Some(kept_records::unclaimed_logs(self, image)).filter(|it| !it.is_empty());
-        problems.extend(unclaimed.map(|paths| Problem::LogsSetAside { paths }));
-
-        let others = Some(kept_records::other_kept(self, image)).filter(|it| !it.is_empty());
-        problems.extend(others.map(|paths| Problem::RecordsSetAside { paths }));
-
+        problems.extend(kept_records::problems(self, metadata.image()));
         problems
     }
 

@@ -54,7 +54,7 @@ impl Replicas {
         measured.total = stored.total_bytes;
         self.watch_space(metadata, step, dir);
         if let Some(kept) = &stored.set_aside {
-            kept_records::kept_listed(self, step.now.mono, dir, kept);
+            kept_records::kept_listed(metadata, self, step, dir, kept);
         }
 
         for (log, segment) in &stored.truncated {
@@ -150,6 +150,7 @@ fn placements_failed(metadata: &Metadata, replicas: &mut Replicas, step: &mut St
 }
 
 fn flushed(metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext, append: Append) {
+    replicas.losses.log_flushed(append.log, append.end);
     if append.log == LogId::METADATA {
         return replicas.metadata_flushed(append);
     }
@@ -188,8 +189,9 @@ fn locally_durable(
     log: LogId,
 ) {
     while let Some(partition) = replicas.partitions.get_mut(&log)
-        && let Some(part) = partition.local.pop(partition.log.flushed())
+        && let Some((end, part)) = partition.local.pop_with_offset(partition.log.flushed())
     {
+        partition.acknowledged_alone = end;
         completion::part_is_done(metadata, replicas, step, part.answer);
     }
     if let Some(shard) =

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quipu_base::health::finding::Expectations;
+use quipu_base::health::losses::Losses;
 use quipu_base::health::observations::{BrokerView, Observations, QuorumState, QuorumView};
 use quipu_base::health::problem::Problem;
 use quipu_base::topic_names;
@@ -20,6 +21,11 @@ impl Broker {
     /// Returns the problems that keep this broker from being ready.
     pub fn readiness_problems(&self) -> Vec<Problem> {
         own_status::readiness(&self.router.metadata, &self.router.replicas, &self.router.membership)
+    }
+
+    /// Returns the losses that no operator has acknowledged.
+    pub fn losses(&self) -> Option<Losses> {
+        self.router.replicas.losses()
     }
 
     /// Returns its own status, and what it knows of the other brokers and of the quorum.

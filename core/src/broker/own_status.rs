@@ -48,6 +48,8 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
         scrub_age_ms: scrubbed_at.map(|at| now.wall.0.saturating_sub(at.0).max(0)),
         delete_delay_ms: config.remote.has_store.then(|| metadata.image().delete_delay_ms()),
         is_cordoned: metadata.image().is_cordoned(metadata.me()),
+        kept_tails: replicas.kept_tails(),
+        hidden: None,
         problems: all.into_iter().flatten().chain(of_cluster(metadata)).collect(),
     }
 }

@@ -5,11 +5,10 @@ use quipu_base::config::broker::RESTORED_AT;
 use quipu_base::config::{BrokerConfig, ConfigEntry, Kind, Source};
 use quipu_base::health::status::STATUS;
 use quipu_base::status::{HISTORY, TRAFFIC};
-use quipu_protocol::time::Now;
-use quipu_step::history::History;
+use quipu_step::request_context::RequestContext;
 
-use crate::broker::own_status;
 use crate::broker::router::Router;
+use crate::broker::{own_status, restricted_status};
 
 const HISTORY_DOC: &str = "Recent elections, ISR changes and rebalances, one a line.";
 
@@ -23,8 +22,7 @@ const STATUS_DOC: &str = "The typed status of this broker, for `quipu cluster he
 /// Returns the values of this broker that are among the `names` that a request has.
 pub(crate) fn entries(
     router: &Router,
-    history: &History,
-    now: Now,
+    context: &RequestContext,
     names: &[String],
 ) -> Vec<ConfigEntry> {
     let is_named = |name: &str| names.iter().any(|named| named == name);
@@ -35,12 +33,15 @@ pub(crate) fn entries(
     }
 
     if is_named(STATUS) {
-        let values = own_status::status(router, now).encode().into_iter();
+        let status = own_status::status(router, context.step.now);
+        let values = restricted_status::for_client(&router.metadata, context.client, status)
+            .encode()
+            .into_iter();
         entries.extend(values.map(|value| entry(STATUS, Kind::String, value, STATUS_DOC)));
     }
 
     if is_named(HISTORY) {
-        let lines = history.events().map(|event| format!("{event}\n")).collect();
+        let lines = context.step.history().events().map(|event| format!("{event}\n")).collect();
         entries.push(entry(HISTORY, Kind::String, lines, HISTORY_DOC));
     }
     entries

@@ -13,6 +13,7 @@ use quipu_base::caller::{Client, ReplyTo};
 use quipu_base::config::AlterOp;
 use quipu_base::config::broker_table::broker_def;
 use quipu_base::config::remote::COMMAND as STORE_COMMAND;
+use quipu_base::health::losses::ACKNOWLEDGE;
 use quipu_protocol::ids::ConnId;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::time::Instant;
@@ -290,7 +291,7 @@ fn altered_resources(api: &Api, how: &str) -> BTreeMap<Thing, String> {
 /// Formats one altered config for a log line, and hides values that may be secrets.
 fn altered(kind: i8, name: &str, value: Option<&str>, op: AlterOp) -> String {
     let is_secret = ![TOPIC, GROUP, BROKER_LOGGER, CLIENT_METRICS].contains(&kind)
-        && ![BALANCER_COMMAND, STORE_COMMAND].contains(&name)
+        && ![BALANCER_COMMAND, STORE_COMMAND, ACKNOWLEDGE].contains(&name)
         && broker_def(name).is_none_or(|def| def.is_sensitive());
     let name = quoted(name);
     let value = if is_secret { "[hidden]".to_owned() } else { quoted(value.unwrap_or_default()) };

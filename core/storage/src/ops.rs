@@ -50,7 +50,7 @@ pub enum StoreOp {
         to: Offset,
     },
     /// Copies the records that a `Truncate` is about to remove into a `.diverged` file beside the
-    /// segments, durably. On a full disk, that truncation fails and tries this again.
+    /// segments, durably.
     KeepTail {
         /// The log.
         log: LogId,
@@ -58,6 +58,13 @@ pub enum StoreOp {
         from: Offset,
         /// The log end offset.
         to: Offset,
+        /// How long the file stays.
+        keep: Keep,
+    },
+    /// Removes a file that was kept [for a while](Keep::ForAWhile). The lane of its log gets this.
+    ExpireTail {
+        /// Its path in the log directory.
+        path: String,
     },
     /// Removes everything in a log and restarts it, empty, at any offset (Kafka:
     /// `truncateFullyAndStartAt`).
@@ -207,6 +214,15 @@ pub enum StoreOp {
     },
 }
 
+/// How long a truncated tail is kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keep {
+    /// Until an operator removes it. On a full disk, the truncation fails and tries the copy again.
+    UntilRemoved,
+    /// Until [`StoreOp::ExpireTail`], or the removal of its log. On a full disk, it is not kept.
+    ForAWhile,
+}
+
 /// A small file with state of the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StateFile {
@@ -218,6 +234,8 @@ pub enum StateFile {
     UnreviewedLogs,
     /// A step of the wall clock that has not aged anything yet.
     ClockStep,
+    /// The losses of records that no operator has acknowledged. It is empty if it is damaged.
+    Losses,
 }
 
 impl StoreOp {
@@ -247,6 +265,7 @@ impl StoreOp {
             | StoreOp::Place(_)
             | StoreOp::ForgetCrash
             | StoreOp::ListKept
+            | StoreOp::ExpireTail { .. }
             | StoreOp::Remember(..)
             | StoreOp::Tidy { .. }
             | StoreOp::Checkpoint { .. } => None,
@@ -546,4 +565,6 @@ pub struct KeptRecords {
     pub bytes: u64,
     /// Whether it is a directory that has the segments of its log.
     pub is_whole_log: bool,
+    /// When it was written, if it is a tail that is only kept [for a while](Keep::ForAWhile).
+    pub expiring_since: Option<Timestamp>,
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_base::config::broker::RESTORED_AT;
 use quipu_base::health::observations::BrokerView;
+use quipu_base::health::problem::Problem;
 use quipu_base::health::status::{BrokerStatus, STATUS};
 use quipu_client::{Address, CallError};
 use quipu_protocol::wire::messages::describe_configs::{
@@ -37,8 +38,13 @@ impl BrokerReport {
         };
         let restored_at_ms = values(RESTORED_AT).find_map(|value| value.parse().ok());
 
+        // A status that cannot be read may have any problem.
+        let unreadable = values(STATUS)
+            .next()
+            .map(|_| BrokerStatus { problems: vec![Problem::Unknown], ..BrokerStatus::default() });
+
         BrokerReport {
-            status: BrokerStatus::decode(values(STATUS)),
+            status: BrokerStatus::decode(values(STATUS)).or(unreadable),
             restored_at_ms: restored_at_ms.filter(|at| *at > 0),
             is_denied,
         }

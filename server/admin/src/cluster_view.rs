@@ -135,6 +135,12 @@ impl ClusterView {
         };
         let denied = self.reports.iter().filter(|(_, report)| report.is_denied);
 
+        // Among brokers of Quipu, an answer without a status comes from another broker or program.
+        let is_quipu = self.reports.values().any(|report| report.status.is_some());
+        let mute =
+            self.reports.iter().filter(|(_, it)| is_quipu && it.status.is_none() && !it.is_denied);
+        let mute = mute.map(|(id, _)| (*id, "the answer lacks its status".to_owned()));
+
         Observations {
             brokers: self.brokers.clone(),
             quorum,
@@ -143,7 +149,12 @@ impl ClusterView {
                 .iter()
                 .map(|(id, report)| (*id, report.status.clone().unwrap_or_default()))
                 .collect(),
-            silent: self.silent.iter().map(|(id, why)| (*id, why.to_string())).collect(),
+            silent: self
+                .silent
+                .iter()
+                .map(|(id, why)| (*id, why.to_string()))
+                .chain(mute)
+                .collect(),
             denied: denied.map(|(id, _)| *id).collect(),
         }
     }

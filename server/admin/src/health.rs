@@ -1,12 +1,14 @@
 //! Asks a cluster for all that its health depends on. [`quipu_base::health`] judges it.
 
 mod after_recovery;
+pub mod losses;
 
 use std::time::Duration;
 
 use quipu_base::health::finding::{self, AddedReplicas, Expectations, MIN_INSYNC};
 use quipu_base::health::verdict::Health;
 use quipu_client::Address;
+use quipu_protocol::wire::Response;
 use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
 };
@@ -26,6 +28,8 @@ use crate::reassignments::progress::list_all;
 const CUT_OFF_PAUSE: Duration = Duration::from_millis(2_100);
 /// How often that is tried.
 const CUT_OFF_TRIES: usize = 3;
+/// The name in an ACL for all topics. No topic can have it.
+const ANY_TOPIC: &str = "*";
 
 /// Requests `min.insync.replicas` of each topic.
 pub(crate) async fn expectations(
@@ -92,6 +96,18 @@ async fn added_replicas(cluster: &Connection, metadata: &MetadataResponse) -> Ad
     ongoing.into_iter().map(|(partition, state)| (partition, state.adding)).collect()
 }
 
+/// Returns whether ACLs may hide topics from the user. Brokers leave them out without an error, so
+/// this asks for a name that only an ACL for all topics covers.
+async fn may_miss_topics(cluster: &Connection, metadata: &MetadataResponse) -> bool {
+    let request = quipu_client::metadata_of(Some(&[ANY_TOPIC.to_owned()]));
+
+    match call_any(cluster, metadata, request).await {
+        Ok(Response::Metadata(it)) => it.topics.iter().any(|topic| topic.error_code.is_denial()),
+        // No broker answers, which health reports.
+        _ => false,
+    }
+}
+
 /// Examines a cluster. If no broker sends metadata, the `bootstrap` brokers may still say why.
 pub async fn examine(cluster: &Connection, bootstrap: &[Address]) -> Result<Health, AdminError> {
     let mut metadata = match cluster.metadata(None).await {
@@ -121,13 +137,18 @@ pub async fn of_view(
     view: &ClusterView,
     metadata: &MetadataResponse,
 ) -> Result<Health, AdminError> {
+    let observations = view.observations();
     let mut expected = expectations(cluster, metadata).await?;
+
+    if observations.hidden_topics().is_none() {
+        expected.may_miss_topics = may_miss_topics(cluster, metadata).await;
+    }
     if view.quorum.is_ok() {
         expected.adding = added_replicas(cluster, metadata).await;
         expected.mismatches = after_recovery::mismatches(cluster, view, metadata).await;
     }
 
-    Ok(Health::of(&view.observations(), metadata, &expected))
+    Ok(Health::of(&observations, metadata, &expected))
 }
 
 #[cfg(test)]

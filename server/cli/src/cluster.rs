@@ -15,13 +15,13 @@ use crate::balance::BalanceArgs;
 use crate::decommission::DecommissionArgs;
 use crate::elect::ElectArgs;
 use crate::error::CommandError;
-use crate::health_output;
 use crate::maintenance::MaintenanceArgs;
 use crate::reassign::ReassignArgs;
 use crate::remote::{Format, Remote, put};
 use crate::table::{or_dash, table};
 use crate::unregister::{UnregisterArgs, unregister};
 use crate::voters::{self, VoterArgs};
+use crate::{acknowledge_losses, health_output};
 
 /// The exit code of `quipu cluster health` if there are problems. It is 1 if the cluster cannot be
 /// reached, as for all commands, and 2 for wrong flags.
@@ -35,9 +35,12 @@ pub(crate) enum ClusterCommand {
     /// Find problems with partitions, brokers and voters of the metadata quorum
     #[command(
         after_help = "Exit codes: 0 all is well (notes do not count), 3 something is not, 1 the \
-                      cluster could not be asked or this user may not describe it, 2 wrong flags."
+                      cluster could not be asked or this user may not make every check, 2 wrong \
+                      flags."
     )]
     Health(Remote),
+    /// Print the losses of records that health reports, and end their reports; deletes no file
+    AcknowledgeLosses(Remote),
     /// Give a broker a vote in the metadata quorum
     AddVoter(VoterArgs),
     /// Remove a broker's vote in the metadata quorum, for example before the broker leaves for good
@@ -61,6 +64,9 @@ impl ClusterCommand {
         match self {
             ClusterCommand::Info(remote) => info(remote).await?,
             ClusterCommand::Health(remote) => return health(remote).await,
+            ClusterCommand::AcknowledgeLosses(remote) => {
+                return acknowledge_losses::run(remote).await;
+            }
             ClusterCommand::AddVoter(args) => voters::add(args).await?,
             ClusterCommand::RemoveVoter(args) => voters::remove(args).await?,
             ClusterCommand::Reassign(args) => args.run().await?,

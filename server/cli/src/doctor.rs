@@ -92,7 +92,13 @@ impl DoctorArgs {
             let cluster = self.remote.open();
             let (metadata, view) = ClusterView::settled(&cluster, metadata).await;
             let health = health::of_view(&cluster, &view, &metadata).await?;
+            let unknown = (health.is_denied && health.is_well()).then(|| health.verdict.clone());
             exam.cluster(&metadata, &view, health);
+            if let Some(verdict) = unknown {
+                let status = if self.production { Status::Bad } else { Status::Warning };
+                exam.note(status, "health", format!("the health of the cluster is {verdict}"));
+            }
+
             for broker in metadata.brokers.iter().filter(|broker| !view.is_down(broker.node_id)) {
                 exam.broker(&cluster, &from, broker, &metadata).await;
             }
@@ -235,7 +241,8 @@ impl Examination {
             self.note(Status::Good, "controller", format!("the controller is broker {id}"));
         }
 
-        if health.findings.iter().all(|finding| finding.code != Code::NoLeader) {
+        if !health.is_denied && health.findings.iter().all(|finding| finding.code != Code::NoLeader)
+        {
             let text = format!(
                 "all partitions of {} have a leader",
                 counted(metadata.topics.len(), "topic")

@@ -7,16 +7,35 @@ use serde_json::{Value, json};
 
 use crate::remote::partitions_json;
 
+/// The most findings of one code that are printed.
+const SHOWN: usize = 10;
+
 /// Returns the lines for people: each problem with its effects, the notes, and the verdict.
 pub(crate) fn text(health: &Health) -> Vec<String> {
+    let causes = Vec::from_iter(health.causes());
     let mut lines = Vec::new();
 
-    for (cause, effects) in health.causes() {
-        lines.push(format!("{}  {}", if cause.bad { "BAD " } else { "note" }, cause.text));
-        lines.extend(describe_effects(effects).iter().map(|effect| format!("        so {effect}")));
+    for alike in causes.chunk_by(|(a, _), (b, _)| (a.bad, a.code) == (b.bad, b.code)) {
+        let (first, _) = alike[0];
+        let mark = if first.bad { "BAD " } else { "note" };
+
+        for (cause, effects) in alike.iter().take(SHOWN) {
+            lines.push(format!("{mark}  {}", cause.text));
+            lines.extend(describe_effects(effects).iter().map(|it| format!("        so {it}")));
+        }
+        if let more @ 1.. = alike.len().saturating_sub(SHOWN) {
+            let code = first.code.name();
+            lines
+                .push(format!("{mark}  {more} more of the kind {code}, which --format json lists"));
+        }
     }
 
-    lines.extend(health.service.filter(|_| !health.is_well()).map(|service| service.describe()));
+    lines.extend(
+        health
+            .service
+            .filter(|_| !health.is_well() && !health.is_denied)
+            .map(|service| service.describe()),
+    );
     lines.extend(
         health.restore_point_age_ms.map(|ms| format!("the restore point is {} old", duration(ms))),
     );
@@ -37,8 +56,8 @@ pub(crate) fn json(health: &Health) -> Value {
 
     json!({
         "healthy": health.is_well() && !health.is_denied,
-        "can_read": health.service.is_some_and(|it| it.unreadable == 0),
-        "can_write": health.service.is_some_and(|it| it.unwritable == 0),
+        "can_read": !health.is_denied && health.service.is_some_and(|it| it.unreadable == 0),
+        "can_write": !health.is_denied && health.service.is_some_and(|it| it.unwritable == 0),
         "unreadable_partitions": health.service.map(|it| it.unreadable),
         "unwritable_partitions": health.service.map(|it| it.unwritable),
         "restore_point_age_ms": health.restore_point_age_ms,

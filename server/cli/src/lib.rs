@@ -3,6 +3,7 @@
 //!
 //! This crate knows nothing of the machine. The commands that run a broker are in the server.
 
+mod acknowledge_losses;
 mod acl;
 mod acl_flags;
 mod advice;

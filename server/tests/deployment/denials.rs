@@ -53,7 +53,36 @@ fn denied_topics_and_configs_are_named() {
     }
 
     let health = node.run("cluster health", "");
-    assert!(health.contains("not authorized to check min.insync.replicas of orders"), "{health}");
+    assert_eq!(health, "healthy: 1 broker, 2 partitions\n");
+}
+
+#[test]
+fn health_counts_the_problems_of_hidden_topics_without_their_names() {
+    let node =
+        broker_for_user_with(&["--cluster --operation Describe --operation DescribeConfigs"]);
+    assert!(node.run("cluster health", "").starts_with("healthy"));
+    assert!(node.run("cluster acknowledge-losses", "").contains("no broker reports a loss"));
+
+    log_in(&node, "root");
+    node.run("topic alter hidden -c min.insync.replicas=2", "");
+    log_in(&node, "ann");
+
+    let output = node.output("cluster health --format json", "");
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(3), "{printed}");
+    assert!(printed.contains("under_min_isr") && !printed.contains("hidden"), "{printed}");
+}
+
+#[test]
+fn health_is_unknown_without_the_statuses_of_brokers() {
+    let node = broker_for_user_with(&["--cluster --operation Describe"]);
+
+    let output = node.output("cluster health --format json", "");
+    let health: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((output.status.code(), &health["healthy"]), (Some(1), &false.into()), "{health}");
+
+    assert!(node.run("doctor", "").contains("the health of the cluster is unknown"));
+    assert!(node.fails("cluster acknowledge-losses").contains("have not told their losses: 1"));
 }
 
 #[test]

@@ -183,6 +183,9 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::compaction_needs_two_segments::CompactionNeedsTwoSegments::new(servers)),
         Box::new(state::recovery_is_idempotent::RecoveryIsIdempotent::default()),
         Box::new(state::no_false_losses::NoFalseLosses),
+        Box::new(state::acks_1_losses_are_reported::Acks1LossesAreReported::default()),
+        Box::new(state::losses_stay_reported::LossesStayReported::default()),
+        Box::new(state::losses_have_a_cause::LossesHaveACause::default()),
         Box::new(state::logs_stay_on_their_disk::LogsStayOnTheirDisk::new(servers)),
         Box::new(state::failed_disk_acknowledges_nothing::FailedDiskAcknowledgesNothing::new(
             servers,

@@ -73,11 +73,12 @@ pub(super) fn ordered(broker: &Broker, op: &StoreOp) -> String {
         StoreOp::SetAside { log } => format!("disk: set {} aside", name(broker, *log)),
         StoreOp::HighWatermarks { .. } => "disk: store the high watermarks".to_string(),
         StoreOp::Directory { .. } => "disk: store a new directory id".to_string(),
-        StoreOp::KeepTail { log, from, to } | StoreOp::KeepOutdatedTail { log, from, to } => {
+        StoreOp::KeepTail { log, from, to, .. } | StoreOp::KeepOutdatedTail { log, from, to } => {
             format!("disk: keep {} {from}..{to}", name(broker, *log))
         }
         StoreOp::Vacate { log } => format!("disk: vacate {}", name(broker, *log)),
         StoreOp::Place(_) => "disk: store the placements".to_string(),
+        StoreOp::ExpireTail { path } => format!("disk: remove {path}"),
         StoreOp::ListKept => "disk: list what is set aside".to_string(),
         StoreOp::Remember(file, _) => format!("disk: remember {file:?}"),
         StoreOp::ForgetCrash => "disk: forget the last crash".to_string(),

@@ -18,6 +18,7 @@ pub mod guest;
 pub mod heartbeat_members;
 pub mod hostile_client;
 pub mod lag_watcher;
+pub(crate) mod loss_acknowledger;
 pub mod maintainer;
 pub mod malformed_frames;
 pub mod offset_auditor;

@@ -23,7 +23,7 @@ const KNOWN_BY_BYTES: u64 = 21;
 
 /// The endings of the files that a broker rebuilds, or can do without. Damage to them excuses
 /// nothing.
-const REBUILT: [&str; 17] = [
+const REBUILT: [&str; 18] = [
     ".index",
     ".timeindex",
     ".txnindex",
@@ -37,6 +37,7 @@ const REBUILT: [&str; 17] = [
     "last-crash",
     "clock-step",
     "journal-run",
+    "losses",
     "origin",
     "scrub-position",
     "unreadable-records",

@@ -1,5 +1,7 @@
 //! What `quipu cluster health` would report: its own function, given the status of each broker that
-//! would answer it.
+//! would answer it. An operator acknowledges the losses in it.
+
+use std::collections::BTreeSet;
 
 use quipu_base::health::code::Code;
 use quipu_base::health::observations::Observations;
@@ -11,7 +13,9 @@ use quipu_metadata::cluster::image::MetadataImage;
 use super::event_queue::Moment;
 use super::server::Server;
 use super::servers::Servers;
+use super::{Phase, World};
 use crate::committed_partitions::place;
+use crate::workload::loss_acknowledger::{self, LossAcknowledger};
 
 /// The problems that explain why clients fail. They can work despite all others.
 const OUTAGES: [Code; 14] = [
@@ -30,6 +34,22 @@ const OUTAGES: [Code; 14] = [
     Code::UnderMinIsr,
     Code::UnderReplicated,
 ];
+
+impl World {
+    /// Starts one operator for the losses that brokers report, once all faults are healed.
+    pub(super) fn acknowledge_losses(&mut self) {
+        let is_healed = self.phase == Phase::Rest && !self.faults_last();
+        if !is_healed || self.users.iter().any(|it| it.workload.kind() == loss_acknowledger::KIND) {
+            return;
+        }
+
+        let reporting = self.servers.brokers().filter(|broker| broker.losses().is_some());
+        let brokers = BTreeSet::from_iter(reporting.map(|broker| broker.me().id));
+        if !brokers.is_empty() {
+            self.start_operator(Box::new(LossAcknowledger::new(brokers)));
+        }
+    }
+}
 
 /// Returns a problem that health reports, and that explains an outage.
 pub(super) fn problem(servers: &Servers, now: Moment) -> Option<String> {

@@ -19,6 +19,7 @@ use super::operator_mistakes::OPERATOR_WAITS;
 use super::{Phase, World};
 use crate::committed_partitions::place;
 use crate::coverage::sometimes;
+use crate::workload::Workload;
 use crate::workload::unclean_elector::UncleanElector;
 
 impl World {
@@ -50,7 +51,7 @@ impl World {
                 // This concerns only the claims about steps: followers discard their logs after
                 // such an election.
                 self.watch.let_go(log);
-                self.start_elector(partition);
+                self.start_operator(Box::new(UncleanElector::new(partition)));
             }
         }
     }
@@ -96,16 +97,15 @@ impl World {
         is_longest && is_offline && self.watch.is_log_damaged(place(*only), log)
     }
 
-    fn start_elector(&mut self, partition: TopicPartition) {
+    pub(super) fn start_operator(&mut self, operator: Box<dyn Workload>) {
         let user = self.users.len();
         let clock = Clock { started_at: 0, drift_ppm: 0, off_ms: 0 };
-        let elector = Box::new(UncleanElector::new(partition));
 
         self.users.push(User::new(
             user,
             self.rng.bits(),
             clock,
-            elector,
+            operator,
             self.plan.metadata_max_age_ms,
         ));
         self.with_user(user, |user, outside| user.start(outside));

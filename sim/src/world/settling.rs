@@ -34,6 +34,7 @@ impl World {
         self.help_quorum();
         super::bucket_operator::follow_advice(self);
         self.elect_instead_of_offline_replicas();
+        self.acknowledge_losses();
         self.look_at_progress();
         if self.faults_last() {
             return self.queue.plan_in(LOOK, Event::Look);

@@ -1,5 +1,7 @@
 //! Trims, restarts and recoveries of many logs, which share their syncs.
 
+use quipu_storage::ops::Keep;
+
 use super::*;
 
 const LOGS: i32 = 20;
@@ -125,7 +127,7 @@ fn each_restarted_log_is_the_old_or_the_new_one_after_a_power_loss() {
 fn diverge_all(store: &mut Store<SimDisk>) -> bool {
     let ops = |log| {
         [
-            StoreOp::KeepTail { log, from: Offset(0), to: Offset(1) },
+            StoreOp::KeepTail { log, from: Offset(0), to: Offset(1), keep: Keep::UntilRemoved },
             StoreOp::Truncate { log, to: Offset(0) },
             StoreOp::Append { log, batches: vec![batch(0, &[5, 6], 20)], roll: false },
         ]

@@ -1,6 +1,8 @@
 //! A log that is copied anew: whenever the power is lost, a start finds the whole outdated log or
 //! the whole copy.
 
+use quipu_storage::ops::Keep;
+
 use super::*;
 
 const OLD_END: i64 = 5;
@@ -130,7 +132,12 @@ fn removal_takes_the_outdated_log_along() {
 
 #[test]
 fn truncated_tail_outlives_its_log_whenever_the_power_is_lost() {
-    let keep = StoreOp::KeepTail { log: LOG, from: Offset(3), to: Offset(OLD_END) };
+    let keep = StoreOp::KeepTail {
+        log: LOG,
+        from: Offset(3),
+        to: Offset(OLD_END),
+        keep: Keep::UntilRemoved,
+    };
 
     for changes in 0.. {
         let disk = SimDisk::new(changes);

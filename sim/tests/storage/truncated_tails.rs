@@ -1,7 +1,7 @@
 //! What is kept of truncated bytes, and of the crash before a start.
 
 use quipu_storage::disk::Disk;
-use quipu_storage::ops::{TailKind, TruncatedTail};
+use quipu_storage::ops::{Keep, StateFile, TailKind, TruncatedTail};
 
 use super::*;
 
@@ -132,7 +132,8 @@ fn torn_tail_is_removed_once_the_log_has_grown() {
 
 /// Returns the operations with which a follower removes its records from offset 3 on.
 fn keep_and_truncate(end: i64) -> Vec<StoreOp> {
-    let keep = StoreOp::KeepTail { log: LOG, from: Offset(3), to: Offset(end) };
+    let keep =
+        StoreOp::KeepTail { log: LOG, from: Offset(3), to: Offset(end), keep: Keep::UntilRemoved };
 
     vec![keep, StoreOp::Truncate { log: LOG, to: Offset(3) }]
 }
@@ -168,7 +169,12 @@ fn diverged_tails_do_not_displace_a_damaged_one() {
     let damaged = found.logs.remove(0).truncated.and_then(|tail| tail.file).expect("it is kept");
 
     for at in 1..7 {
-        let keep = StoreOp::KeepTail { log: LOG, from: Offset(at), to: Offset(at + 1) };
+        let keep = StoreOp::KeepTail {
+            log: LOG,
+            from: Offset(at),
+            to: Offset(at + 1),
+            keep: Keep::UntilRemoved,
+        };
         run(&mut store, vec![append(at, BATCH_BYTES)]);
         run(&mut store, vec![keep]);
     }
@@ -188,6 +194,66 @@ fn diverged_tail_stays_in_the_log_without_room_to_keep_it() {
 
     assert!(diverged_files(&disk).is_empty());
     assert_eq!(open(&disk).1.logs[0].end, found.logs[0].end);
+}
+
+/// Truncates the records from offset 3 on as uncommitted. Returns the result of that round.
+fn truncate_uncommitted(store: &mut Store<SimDisk>) -> Stored {
+    let keep =
+        StoreOp::KeepTail { log: LOG, from: Offset(3), to: Offset(5), keep: Keep::ForAWhile };
+
+    run(store, vec![keep, StoreOp::Truncate { log: LOG, to: Offset(3) }])
+}
+
+#[test]
+fn uncommitted_tail_is_kept_until_it_expires() {
+    let disk = crashed();
+    truncate_uncommitted(&mut open(&disk).0);
+    disk.lose_power();
+
+    let (mut store, found) = open(&disk);
+    let kept = Vec::from_iter(found.set_aside.into_values().flatten());
+    assert!(matches!(&kept[..], [tail] if tail.expiring_since.is_some()), "{kept:?}");
+
+    run(&mut store, vec![StoreOp::ExpireTail { path: kept[0].path.clone() }]);
+    assert!(diverged_files(&disk).is_empty());
+}
+
+#[test]
+fn uncommitted_tail_does_not_wait_for_room() {
+    let disk = crashed();
+    let (mut store, _) = open(&disk);
+    disk.set_room(Some(disk.used() + BATCH_BYTES as u64));
+
+    assert_eq!(truncate_uncommitted(&mut store).failed, []);
+
+    assert!(diverged_files(&disk).is_empty());
+    assert_eq!(open(&disk).1.logs[0].end, Offset(3));
+}
+
+#[test]
+fn uncommitted_tail_goes_with_its_log() {
+    let disk = crashed();
+    let (mut store, _) = open(&disk);
+    truncate_uncommitted(&mut store);
+
+    run(&mut store, vec![StoreOp::Remove { log: LOG }]);
+    assert!(open(&disk).1.set_aside.values().all(Vec::is_empty));
+}
+
+#[test]
+fn losses_are_stored_once_the_disk_has_room() {
+    let disk = crashed();
+    let (mut store, _) = open(&disk);
+    let losses = bytes::Bytes::from(vec![7; 1_000]);
+
+    disk.set_room(Some(disk.used()));
+    run(&mut store, vec![StoreOp::Remember(StateFile::Losses, Some(losses.clone()))]);
+    assert_eq!(disk.contents("losses"), None);
+
+    disk.set_room(None);
+    run(&mut store, vec![StoreOp::ListKept]);
+    disk.lose_power();
+    assert_eq!(open(&disk).1.state_files[&StateFile::Losses], losses);
 }
 
 #[test]

@@ -261,6 +261,13 @@ impl ManualCluster {
         Told::of(quipu().args(words).args(["--bootstrap", &self.bootstrap(ids)]))
     }
 
+    /// Waits until a broker reports a loss, and acknowledges the losses of all brokers.
+    pub fn acknowledge_losses(&self, ids: &[i32]) {
+        until("a loss is acknowledged", PATIENCE, || {
+            self.quipu(ids, &["cluster", "acknowledge-losses"]).text.contains("acknowledged: ")
+        });
+    }
+
     /// Waits until `quipu cluster health` reports no problem.
     pub fn healthy(&self, ids: &[i32]) {
         let started = Instant::now();

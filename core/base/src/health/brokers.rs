@@ -64,11 +64,13 @@ pub(super) fn of_brokers(view: &Observations, metadata: &MetadataResponse) -> Ve
     let known: BTreeMap<i32, &BrokerView> = view.brokers.iter().map(|b| (b.id, b)).collect();
     let is_well =
         |id: &i32| known.get(id).is_some_and(|b| !b.fenced) && !view.silent.contains_key(id);
-    let all: BTreeSet<i32> = kept.keys().chain(known.keys()).copied().collect();
+    let hidden = view.hidden_topics().map(|hidden| hidden.replicas.clone()).unwrap_or_default();
+    let all: BTreeSet<i32> =
+        kept.keys().chain(hidden.keys()).chain(known.keys()).copied().collect();
     let found = |id: i32| {
         let partitions = kept.get(&id).cloned().unwrap_or_default();
         let (code, what) = describe_broker(view, id, known.get(&id).copied());
-        match partitions.len() {
+        match partitions.len() + hidden.get(&id).unwrap_or(&0) {
             // An unreachable broker is a problem even without replicas, because clients are sent to
             // it.
             0 if code == Code::BrokerMissing => {

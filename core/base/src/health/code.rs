@@ -94,9 +94,9 @@ codes! {
     LogDamaged: "log_damaged", Critical,
         "Let its other replicas run, so that it is copied again. Without any, restore or \
          salvage it.";
-    /// A start has truncated records that no other replica had.
+    /// Acknowledged records are lost, or may be, and no operator has acknowledged that.
     RecordsLost: "records_lost", Critical,
-        "Check the disk, and repeat the lost writes.";
+        "Repeat the lost writes, and run `quipu cluster acknowledge-losses`.";
     /// A replica has committed records that its leader lacks.
     LeaderLacksRecords: "leader_lacks_records", Critical,
         "Save the directory of that replica before anything else.";
@@ -169,9 +169,12 @@ codes! {
     /// Not all voters keep up.
     QuorumMargin: "quorum_margin", Note,
         "Stop no further voter.";
-    /// A broker has kept records that the cluster lacks.
+    /// A broker keeps records that the cluster lacks, and that may have been acknowledged.
     RecordsDiverged: "records_diverged", Note,
-        "Read them with `quipu log print`.";
+        "Read them with `quipu log print`, and then remove them with `quipu log remove`.";
+    /// A broker keeps uncommitted records that it has truncated after a change of the leader.
+    TailsKept: "tails_kept", Note,
+        "Nothing: they expire. `quipu log print` reads them until then.";
     /// After a restore, a broker may have committed a transaction that its producer had aborted.
     CommitDoubtful: "commit_doubtful", Note,
         "Check the records at the offset that the broker has logged.";
@@ -205,7 +208,7 @@ codes! {
     /// A preferred leader is in sync, and does not lead.
     NotPreferredLeader: "not_preferred_leader", Note,
         "Run `quipu cluster elect`.";
-    /// The user may not make a check.
+    /// The user may not make a check, so the health of the cluster is unknown.
     NotAuthorized: "not_authorized", Note,
         "Give the user the ACL that the note names.";
     /// A broker of a newer release reports a problem.

@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
 use crate::health::code::Code;
-use crate::health::finding::{Finding, finding, partitions};
+use crate::health::finding::{Finding, finding, partitions, some_named};
 use crate::health::observations::Observations;
-use crate::text::named;
 
 /// Finds logs with unreadable records. Those of one broker share a finding if they have the same
 /// remedy.
@@ -29,7 +28,7 @@ pub(super) fn of_damage(view: &Observations, metadata: &MetadataResponse) -> Vec
     let findings = damaged.into_iter().map(|((id, remedy), partitions)| {
         let text = format!(
             "the disk of broker {id} has damaged records in {}. {remedy}",
-            named(&partitions)
+            some_named(&partitions)
         );
         Finding { partitions, ..finding(Code::LogDamaged, vec![id], text) }
     });

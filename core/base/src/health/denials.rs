@@ -14,16 +14,26 @@ pub(super) fn of_denials(view: &Observations, expected: &Expectations) -> Vec<Fi
 
     if matches!(view.quorum, QuorumState::Denied) {
         let text = "not authorized to check the metadata quorum: this user needs an ACL for \
-                    Describe on the cluster. Topics that it may not describe are not checked \
-                    either";
+                    Describe on the cluster";
         findings.push(finding(Code::NotAuthorized, Vec::new(), text));
     }
 
     let brokers = view.denied.clone();
     if !brokers.is_empty() {
-        let text = "not authorized to check disks, clocks and damaged logs: this user needs an \
+        let text = "not authorized to check disks, clocks and lost records: this user needs an \
                     ACL for DescribeConfigs on the cluster";
         findings.push(finding(Code::NotAuthorized, brokers, text));
+    }
+
+    // A broker has checked these topics for the user.
+    if view.hidden_topics().is_some() {
+        return findings;
+    }
+
+    if expected.may_miss_topics {
+        let text =
+            "not authorized to check all topics: this user needs an ACL for Describe on them";
+        findings.push(finding(Code::NotAuthorized, Vec::new(), text));
     }
 
     if !expected.denied_topics.is_empty() {

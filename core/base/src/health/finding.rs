@@ -7,9 +7,13 @@ use quipu_protocol::wire::messages::metadata::{
 };
 
 use crate::health::code::{Code, Severity};
+use crate::text::{counted, named};
 
 /// The config for the number of in-sync replicas that a write with acks=all requires.
 pub const MIN_INSYNC: &str = "min.insync.replicas";
+
+/// The most topics that the text of a finding names.
+const TOPICS_NAMED: usize = 10;
 
 /// A problem, or a note worth knowing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +39,8 @@ pub struct Expectations {
     pub min_insync: BTreeMap<String, i32>,
     /// The topics whose configs the user may not describe.
     pub denied_topics: Vec<String>,
+    /// Whether the user may lack the right to describe some topics, and no broker says which.
+    pub may_miss_topics: bool,
     /// The replicas that are not expected to be in sync yet.
     pub adding: AddedReplicas,
     /// What a tool has found when it compared the coordinators with the partitions.
@@ -53,6 +59,17 @@ pub fn finding(code: Code, nodes: Vec<i32>, text: impl Into<String>) -> Finding 
         partitions: Vec::new(),
         nodes,
         text: text.into(),
+    }
+}
+
+/// Names the partitions of the first topics, and counts the others. They must be sorted.
+pub(super) fn some_named(partitions: &[(String, i32)]) -> String {
+    let topics = partitions.chunk_by(|a, b| a.0 == b.0);
+    let (first, rest) = partitions.split_at(topics.take(TOPICS_NAMED).map(<[_]>::len).sum());
+
+    match rest.len() {
+        0 => named(first),
+        more => format!("{}; and {}", named(first), counted(more, "more partition")),
     }
 }
 

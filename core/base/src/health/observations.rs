@@ -7,6 +7,7 @@ use quipu_protocol::wire::messages::describe_quorum::{
     DescribeQuorumResponsePartition, ReplicaState,
 };
 
+use crate::health::hidden_topics::HiddenTopics;
 use crate::health::problem::Problem;
 use crate::health::status::BrokerStatus;
 use crate::text::host_and_port;
@@ -69,6 +70,17 @@ impl Observations {
     /// Returns whether the metadata quorum has no leader, as far as the observer may know.
     pub fn has_lost_quorum(&self) -> bool {
         matches!(self.quorum, QuorumState::Lost(_))
+    }
+
+    /// Returns the topics that the user may not describe, as a broker with current metadata sees them.
+    pub fn hidden_topics(&self) -> Option<&HiddenTopics> {
+        let controller = self.quorum.view().map(|quorum| quorum.state.leader_id);
+        let telling = self.reports.iter().filter(|(_, status)| status.hidden.is_some());
+
+        let (_, status) = telling.min_by_key(|(id, status)| {
+            (status.has(|problem| problem.why_not_ready().is_some()), Some(**id) != controller)
+        })?;
+        status.hidden.as_ref()
     }
 
     /// Returns whether a broker has reported a problem that meets a condition.

@@ -7,7 +7,7 @@ use quipu_protocol::wire::messages::metadata::{
 };
 
 use crate::health::code::Code;
-use crate::health::finding::{Expectations, Finding, MIN_INSYNC, finding, partitions};
+use crate::health::finding::{Expectations, Finding, MIN_INSYNC, finding, partitions, some_named};
 use crate::health::observations::Observations;
 use crate::health::problem::Problem;
 use crate::text::{counted, list, named};
@@ -95,7 +95,11 @@ fn of_partition(
         Some(Finding { partitions, ..finding(code, missing.clone(), text) })
     };
     if let Some(text) = without_leader(view, topic, p, dead, &all, &isr) {
-        return found(Code::NoLeader, format!("it cannot be read or written: {text}"));
+        let found = found(Code::NoLeader, format!("it cannot be read or written: {text}"))?;
+
+        // An offline log may stay in the ISR. The finding is an effect of what its broker reports.
+        let nodes = if missing.is_empty() { sorted(&p.replica_nodes) } else { missing };
+        return Some(Finding { nodes, ..found });
     }
 
     if let Some(needed) = needed.filter(|needed| in_sync < *needed) {
@@ -203,7 +207,7 @@ pub(super) fn unled(view: &Observations, metadata: &MetadataResponse) -> Vec<Fin
 
     let found = |(id, mut partitions): (i32, Vec<(String, i32)>)| {
         partitions.sort();
-        let names = named(&partitions);
+        let names = some_named(&partitions);
         let text =
             format!("broker {id} is the preferred leader and in sync, but others lead: {names}");
         Finding { partitions, ..finding(Code::NotPreferredLeader, vec![id], text) }

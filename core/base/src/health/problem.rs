@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::health::code::Code;
+use crate::health::losses::Losses;
 
 /// A partition: the name of its topic, and its index.
 pub type NamedPartition = (String, i32);
@@ -40,14 +41,14 @@ pub enum Problem {
     LogFailing { partitions: Vec<NamedPartition> },
     /// These logs have damaged records. They are in order.
     LogDamaged { partitions: Vec<NamedPartition> },
-    /// Its start has truncated records that no other replica had, of a partition or of the metadata
-    /// or a journal.
+    /// One of the [`Problem::Losses`], as release 1.0.0 reports it.
     RecordsLost { partition: Option<NamedPartition>, report: String },
     /// A log is offline, because it has committed records that its leader lacks.
     LeaderLacksRecords { partition: Option<NamedPartition>, report: String },
     /// It has put records aside that the cluster lacks. They may have been acknowledged.
     RecordsDiverged { partition: Option<NamedPartition>, report: String },
-    /// It has set logs aside that may be the only copy of their records.
+    /// It has set logs aside that may be the only copy of their records. The last path may be the
+    /// number of further ones, here and in the next variant.
     LogsSetAside { paths: Vec<String> },
     /// It has set other records aside.
     RecordsSetAside { paths: Vec<String> },
@@ -89,6 +90,10 @@ pub enum Problem {
     CommitDoubtful { partitions: Vec<NamedPartition> },
     /// It has removed deleted records before they were uploaded.
     UndoIncomplete { report: String },
+    /// It has lost records, and no operator has acknowledged that.
+    Losses(Losses),
+    /// It has a problem with this code, whose details may name topics that the user may not describe.
+    Redacted { code: String },
 }
 
 impl Problem {
@@ -106,7 +111,10 @@ impl Problem {
             Problem::LogDirOffline { .. } => Code::LogDirOffline,
             Problem::LogFailing { .. } => Code::LogFailing,
             Problem::LogDamaged { .. } => Code::LogDamaged,
-            Problem::RecordsLost { .. } => Code::RecordsLost,
+            Problem::RecordsLost { .. } | Problem::Losses(_) => Code::RecordsLost,
+            Problem::Redacted { code } => {
+                Code::ALL.iter().copied().find(|it| it.name() == code).unwrap_or(Code::Unknown)
+            }
             Problem::LeaderLacksRecords { .. } => Code::LeaderLacksRecords,
             Problem::RecordsDiverged { .. } => Code::RecordsDiverged,
             Problem::CommitDoubtful { .. } => Code::CommitDoubtful,
@@ -139,6 +147,7 @@ impl Problem {
             | Problem::CommitDoubtful { partitions }
             | Problem::CompactionStalled { partitions, .. }
             | Problem::DeadLettersBlocked { partitions, .. }
+            | Problem::Losses(Losses { partitions, .. })
             | Problem::MoveStalled { partitions, .. } => partitions,
             Problem::RecordsLost { partition, .. }
             | Problem::LeaderLacksRecords { partition, .. }

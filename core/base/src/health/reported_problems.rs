@@ -1,13 +1,10 @@
 //! The findings for the problems that brokers report about themselves.
 
 use crate::health::code::Code;
-use crate::health::finding::{Finding, finding};
+use crate::health::finding::{Finding, finding, some_named};
 use crate::health::observations::Observations;
 use crate::health::problem::Problem;
-use crate::text::{duration, named};
-
-/// The most paths that a finding names.
-const PATHS_SHOWN: usize = 3;
+use crate::text::{counted, duration};
 
 /// Returns a finding for each problem. One that several brokers report about the cluster counts once.
 pub(super) fn of_reports(view: &Observations) -> Vec<Finding> {
@@ -31,8 +28,21 @@ pub(super) fn of_reports(view: &Observations) -> Vec<Finding> {
             let partitions = problem.partitions().to_vec();
             findings.push(Finding { partitions, ..finding(problem.code(), nodes, text) });
         }
+
+        findings.extend((status.kept_tails > 0).then(|| of_kept_tails(*id, status.kept_tails)));
     }
     findings
+}
+
+fn of_kept_tails(id: i32, count: usize) -> Finding {
+    let text = format!(
+        "broker {id} keeps {} that it has truncated after changes of leaders, for up to a week. \
+         They were not acknowledged with acks=all. On its machine, `quipu log list DATA-DIR...` \
+         shows them",
+        counted(count, "uncommitted tail")
+    );
+
+    finding(Code::TailsKept, vec![id], text)
 }
 
 /// Describes a problem that is not about the broker which reports it. Returns its brokers too.
@@ -99,7 +109,7 @@ fn of_cluster(problem: &Problem) -> Option<(Vec<i32>, String)> {
                 "the reassignment of {} is stuck: the replica on broker {replica} copies nothing. \
                  Check that broker, the leader's log and any throttle, or end it with `quipu cluster \
                  reassign --cancel`",
-                named(partitions)
+                some_named(partitions)
             );
             (vec![*replica], text)
         }
@@ -113,6 +123,11 @@ fn of_broker(id: i32, problem: &Problem) -> Option<String> {
         Problem::Unknown | Problem::Retired => format!(
             "broker {id} reports a problem that this release does not know. Use the command line \
              of the broker's release"
+        ),
+        Problem::Redacted { .. } => format!(
+            "broker {id} reports {}: {} A user with Describe on all topics gets the details",
+            problem.code().name(),
+            problem.code().meaning()
         ),
         Problem::CutOff => format!(
             "broker {id} is cut off: no controller answers it, so it sends its clients to other \
@@ -151,7 +166,7 @@ fn of_broker(id: i32, problem: &Problem) -> Option<String> {
         Problem::LogFailing { partitions } => format!(
             "broker {id} keeps failing to read or write {}. Its log names the error. Check its \
              disk, its free space and its limit on open files",
-            named(partitions)
+            some_named(partitions)
         ),
         _ => return None,
     })
@@ -160,36 +175,38 @@ fn of_broker(id: i32, problem: &Problem) -> Option<String> {
 /// Describes records that are lost, or that wait for an operator's decision.
 fn of_records(id: i32, problem: &Problem) -> Option<String> {
     let set_aside = |what: &str, paths: &[String]| {
-        let more = if paths.len() > PATHS_SHOWN { " and more" } else { "" };
         format!(
-            "broker {id} has set aside {what}: {}{more}. On its machine, `quipu log list \
+            "broker {id} has set aside {what}: {}. On its machine, `quipu log list \
              DATA-DIR...` shows all, `quipu log print PATH` prints their records, and `quipu log \
              remove PATH` deletes them",
-            paths[..paths.len().min(PATHS_SHOWN)].join(", ")
+            paths.join(", ")
         )
     };
 
     Some(match problem {
+        Problem::Losses(losses) => format!(
+            "{}. On its machine, `quipu log list DATA-DIR...` shows the files that keep any of them, \
+             and `quipu log print PATH` prints those. Repeat the lost writes. Then `quipu cluster \
+             acknowledge-losses` ends this report",
+            losses.describe(id)
+        ),
         Problem::RecordsLost { report, .. } => format!(
-            "broker {id} may have lost acknowledged records, and no running replica had them. \
-             {report}. Later ones may be lost too; `quipu log list` shows the files that keep any. \
-             Check its disk, and repeat the lost writes or changes. Save what those files have with \
-             `quipu log print`: they may be the only copy. To clear this, remove them with \
-             `quipu log remove` after that, and restart the broker"
+            "broker {id} may have lost acknowledged records. {report}. Save what `quipu log list` \
+             shows with `quipu log print`, and repeat the lost writes"
         ),
         Problem::LeaderLacksRecords { report, .. } => {
             format!("the cluster has lost acknowledged records. On broker {id}, {report}")
         }
         // A note: any crash under load can leave records that were never acknowledged.
         Problem::RecordsDiverged { report, .. } => {
-            format!("on broker {id}, {report}. Its next start clears this note")
+            format!("on broker {id}, {report}")
         }
         // A note: differing clocks can cause it too, and no command undoes a commit.
         Problem::CommitDoubtful { partitions } => format!(
             "in {}, broker {id} has committed a transaction that its producer may have aborted, \
              because the restored copies may be from different times. Its log names the offset. \
              Check those records before consumers read them. Its next start clears this note",
-            named(partitions)
+            some_named(partitions)
         ),
         Problem::LogsSetAside { paths } => {
             set_aside("logs that may be the only copy of their records", paths)
@@ -211,12 +228,12 @@ fn of_tasks(id: i32, problem: &Problem) -> Option<String> {
         ),
         Problem::CompactionStalled { partitions, reason } => format!(
             "broker {id} cannot compact {}, so old values stay on its disk: {reason}",
-            named(partitions)
+            some_named(partitions)
         ),
         Problem::DeadLettersBlocked { group, partitions } => format!(
             "records of {} wait for the dead-letter topic of the group '{group}', which gets no \
              further there. The log of broker {id} says why. Create or repair that topic",
-            named(partitions)
+            some_named(partitions)
         ),
         _ => return None,
     })

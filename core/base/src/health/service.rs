@@ -77,6 +77,19 @@ impl Service {
             service.unwritable +=
                 usize::from(is_unreadable || is_held_up || is_refused || short.contains(&name));
         }
+
+        if let Some(hidden) = view.hidden_topics() {
+            let led_by = |brokers: &BTreeSet<i32>| -> usize {
+                brokers.iter().filter_map(|id| hidden.leaders.get(id)).sum()
+            };
+            let away = &gone | &locked;
+            let unreadable = hidden.leaderless.partitions + led_by(&away);
+            let refused = hidden.under_min_isr.partitions.max(led_by(&(&refusing - &away)));
+
+            service.partitions += hidden.partitions;
+            service.unreadable += unreadable;
+            service.unwritable = service.partitions.min(service.unwritable + unreadable + refused);
+        }
         service
     }
 

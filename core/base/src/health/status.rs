@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use base64ct::{Base64, Encoding};
 use serde::{Deserialize, Serialize};
 
+use crate::health::hidden_topics::HiddenTopics;
+use crate::health::losses::Losses;
 use crate::health::problem::Problem;
 
 /// The name of that config.
@@ -38,6 +40,12 @@ pub struct BrokerStatus {
     /// Whether it gets no new replicas.
     #[serde(skip)]
     pub is_cordoned: bool,
+    /// The number of uncommitted tails that it keeps for a while.
+    #[serde(skip)]
+    pub kept_tails: usize,
+    /// The topics that the user who has asked may not describe. Release 1.0.0 does not say.
+    #[serde(skip)]
+    pub hidden: Option<HiddenTopics>,
     /// Its problems and notes.
     #[serde(skip)]
     pub problems: Vec<Problem>,
@@ -51,8 +59,10 @@ impl BrokerStatus {
         let problems: Result<Vec<Vec<u8>>, _> = self.problems.iter().map(encoded).collect();
         let bytes =
             problems.and_then(|problems| postcard::to_extend(&(self, problems), vec![FORMAT]));
-        let bytes = match (self.scrub_age_ms, self.delete_delay_ms, self.is_cordoned) {
-            (None, None, false) => bytes,
+        let since_1_0 = (self.scrub_age_ms, self.delete_delay_ms, self.is_cordoned);
+        let since_1_1 = (self.kept_tails, &self.hidden);
+        let bytes = match (since_1_0, since_1_1) {
+            ((None, None, false), (0, None)) => bytes,
             later => bytes.and_then(|bytes| postcard::to_extend(&later, bytes)),
         };
 
@@ -67,12 +77,16 @@ impl BrokerStatus {
             postcard::take_from_bytes(bytes.strip_prefix(&[FORMAT])?).ok()?;
 
         let decoded = |bytes| postcard::from_bytes(bytes).unwrap_or(Problem::Unknown);
-        let (scrub_age_ms, delete_delay_ms, is_cordoned) =
-            postcard::from_bytes(later).unwrap_or_default();
+        let ((scrub_age_ms, delete_delay_ms, is_cordoned), later) =
+            postcard::take_from_bytes(later).unwrap_or_default();
+        let (kept_tails, hidden) = postcard::from_bytes(later).unwrap_or_default();
+
         Some(BrokerStatus {
             scrub_age_ms,
             delete_delay_ms,
             is_cordoned,
+            kept_tails,
+            hidden,
             problems: problems.into_iter().map(decoded).collect(),
             ..status
         })
@@ -81,6 +95,14 @@ impl BrokerStatus {
     /// Returns whether the broker has a problem that meets a condition.
     pub fn has(&self, condition: impl Fn(&Problem) -> bool) -> bool {
         self.problems.iter().any(condition)
+    }
+
+    /// Returns the losses that no operator has acknowledged.
+    pub fn losses(&self) -> Option<&Losses> {
+        self.problems.iter().find_map(|problem| match problem {
+            Problem::Losses(losses) => Some(losses),
+            _ => None,
+        })
     }
 
     /// Returns the partitions whose logs are damaged on this broker, in order.
@@ -116,6 +138,8 @@ mod tests {
             scrub_age_ms: Some(9),
             delete_delay_ms: Some(0),
             is_cordoned: true,
+            kept_tails: 3,
+            hidden: Some(HiddenTopics { partitions: 7, ..HiddenTopics::default() }),
             ..status()
         };
         let values = status.encode();

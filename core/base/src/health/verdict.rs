@@ -6,6 +6,7 @@ use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
 use crate::health::code::Code;
 use crate::health::finding::{Expectations, Finding, finding};
+use crate::health::hidden_topics::HiddenTopics;
 use crate::health::observations::{Observations, QuorumState};
 use crate::health::service::Service;
 use crate::health::{
@@ -24,7 +25,7 @@ pub struct Health {
     pub service: Option<Service>,
     /// The age of the restore point in milliseconds, if the cluster makes copies and has one.
     pub restore_point_age_ms: Option<i64>,
-    /// True if the user may not describe the cluster. A lack of problems says little then.
+    /// True if the user may not make every check. A lack of problems says little then.
     pub is_denied: bool,
 }
 
@@ -43,9 +44,9 @@ impl Health {
             counted(service.partitions, "partition")
         );
 
-        let is_denied = matches!(view.quorum, QuorumState::Denied);
+        let is_denied = findings.iter().any(|it| it.code == Code::NotAuthorized);
         let verdict = match problems {
-            0 if is_denied => format!("unknown: this user may not describe the cluster; {seen}"),
+            0 if is_denied => format!("unknown: this user may not make every check; {seen}"),
             0 => format!("healthy: {seen}"),
             _ => format!("unhealthy: {}; {seen}", counted(problems, "problem")),
         };
@@ -106,6 +107,7 @@ fn find(view: &Observations, metadata: &MetadataResponse, expected: &Expectation
         findings.extend(partitions::of_topic(view, topic, expected, &dead));
     }
 
+    findings.extend(view.hidden_topics().into_iter().flat_map(HiddenTopics::findings));
     findings.extend(partitions::unled(view, metadata));
     findings.extend(expected.mismatches.iter().cloned());
     findings.extend(denials::of_denials(view, expected));
@@ -117,8 +119,9 @@ const EFFECTS_SHOWN: usize = 5;
 
 /// Describes the effects of a problem in a few lines. Those that stop clients come first.
 pub fn describe_effects(effects: &[Finding]) -> Vec<String> {
-    let (short, mut others): (Vec<&Finding>, Vec<&Finding>) =
-        effects.iter().partition(|it| it.code == Code::UnderReplicated);
+    let (short, mut others): (Vec<&Finding>, Vec<&Finding>) = effects
+        .iter()
+        .partition(|it| it.code == Code::UnderReplicated && !it.partitions.is_empty());
     others.sort_by_key(|it| it.code.severity());
 
     let mut lines: Vec<String> =

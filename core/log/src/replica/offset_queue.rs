@@ -33,8 +33,13 @@ impl<W> Waiters<W> {
 
     /// Takes the next request whose offset `high` has reached.
     pub fn pop(&mut self, high: Offset) -> Option<W> {
+        self.pop_with_offset(high).map(|(_, waiter)| waiter)
+    }
+
+    /// Does the same, and returns that offset too.
+    pub fn pop_with_offset(&mut self, high: Offset) -> Option<(Offset, W)> {
         capacity::shrink(&mut self.queue);
-        self.queue.pop_front_if(|(offset, _)| *offset <= high).map(|(_, waiter)| waiter)
+        self.queue.pop_front_if(|(offset, _)| *offset <= high)
     }
 
     /// Takes the requests for which `gives_up` returns true.

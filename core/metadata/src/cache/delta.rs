@@ -16,8 +16,8 @@ use crate::Metadata;
 use crate::cache::change_descriptions;
 use crate::cache::state_topic::StateTopic;
 use crate::cluster::image::MetadataImage;
-use crate::cluster::producer_ids;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
+use crate::cluster::{forced_elections, producer_ids};
 
 /// The difference between two committed images. [`Metadata`] has the newer one already.
 #[derive(Debug, Default)]
@@ -57,6 +57,8 @@ pub struct MetadataDelta {
     pub has_other_share_state: bool,
     /// The partitions that are new, or whose replicas, leader or ISR may have changed.
     pub partitions: Vec<LogId>,
+    /// Those of them in which this broker was elected although it may lack committed records.
+    pub forced_elections: Vec<LogId>,
 
     /// The block of producer ids that this run was granted.
     pub producer_ids: Option<Range<i64>>,
@@ -72,6 +74,7 @@ impl Metadata {
         if self.is_ready() {
             delta.history = change_descriptions::describe(self.image(), records);
         }
+        delta.forced_elections = forced_elections::of(self.me, self.image(), records);
 
         let records = self.images.commit(high_watermark)?;
         for record in &records {

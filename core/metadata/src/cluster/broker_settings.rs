@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_base::config::remote::OF_THE_CLUSTER;
+use quipu_base::config::remote::{DEFAULT_DELETE_DELAY_MS, DELETE_DELAY, OF_THE_CLUSTER};
 use quipu_base::config::security::AUTHORIZER;
 use quipu_base::config::topic_defaults::{NOT_SET, Safer};
 use quipu_base::config::{BrokerConfig, topic_defaults};
@@ -151,6 +151,11 @@ impl BrokerSettings {
             None => self.listeners.values().any(asks_no_more),
         }
     }
+}
+
+/// Returns whether an upload interval or a delete delay protects more than none.
+pub(super) fn copies_protect_more(name: &str, ms: i64) -> bool {
+    name != DELETE_DELAY || ms > DEFAULT_DELETE_DELAY_MS
 }
 
 fn contrast(name: &str, own: &str, theirs: &str) -> String {

@@ -7,8 +7,7 @@ use quipu_base::config::topic_defaults::{DEFAULT_FACTOR, Safer, follows_cluster,
 use quipu_protocol::ids::BrokerId;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::broker_settings::{AuthorizerMode, BrokerSettings};
-use crate::cluster::remembered_settings::copies_protect_more;
+use crate::cluster::broker_settings::{AuthorizerMode, BrokerSettings, copies_protect_more};
 
 /// The settings that the registered brokers have reported. Dedicated controllers have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,6 +8,7 @@ use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::error::ErrorCode;
 
 use crate::cluster::api_error::ApiError;
+use crate::cluster::forced_elections::is_vouched_for;
 use crate::cluster::leader_selection::{Election, Target};
 use crate::cluster::partition::PartitionState;
 use crate::cluster::records::MetadataRecord;
@@ -82,7 +83,14 @@ pub fn elect_chosen(
         Choice::Forced => false,
     };
     let elr = state.replicas.iter().copied().filter(is_eligible).collect();
-    let prepared = PartitionState { elr, ..state.clone() };
+    let mut prepared = PartitionState { elr, ..state.clone() };
+
+    // The winner reports a loss, unless the last leader vouches for it.
+    if choice == Choice::Forced {
+        prepared.last_known_elr.clear();
+    } else if prepared.elr.is_empty() && !is_vouched_for(leader, view.image, &prepared) {
+        prepared.last_known_elr = vec![leader];
+    }
 
     let mut records = Vec::new();
     if prepared != *state {

@@ -17,6 +17,7 @@ pub mod default_replicas;
 mod effective_defaults;
 pub mod elect_leaders;
 pub mod features;
+pub mod forced_elections;
 pub mod heartbeats;
 pub mod image;
 pub mod last_holders;

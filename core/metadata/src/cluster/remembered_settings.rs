@@ -5,14 +5,12 @@
 //! and the broker adopts the result before it serves. Grants, such as `super.users`, are never reported.
 
 use quipu_base::config::cluster::RACK;
-use quipu_base::config::remote::{
-    DEFAULT_DELETE_DELAY_MS, DELETE_DELAY, REMOTE_URL, UPLOAD_INTERVAL,
-};
+use quipu_base::config::remote::{REMOTE_URL, UPLOAD_INTERVAL};
 use quipu_base::config::security::{AUTHORIZER, AUTHORIZERS};
 use quipu_base::config::{Settings, topic_defaults};
 use quipu_protocol::ids::BrokerId;
 
-use crate::cluster::broker_settings::{AuthorizerMode, BrokerSettings};
+use crate::cluster::broker_settings::{AuthorizerMode, BrokerSettings, copies_protect_more};
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::MetadataImage;
 
@@ -173,11 +171,6 @@ impl MetadataImage {
         }
         lines
     }
-}
-
-/// Returns whether an upload interval or a delete delay protects more than none.
-pub(super) fn copies_protect_more(name: &str, ms: i64) -> bool {
-    name != DELETE_DELAY || ms > DEFAULT_DELETE_DELAY_MS
 }
 
 fn still_applies(name: &str, value: &str) -> String {

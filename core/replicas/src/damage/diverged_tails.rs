@@ -1,10 +1,15 @@
-//! Records that a follower has and its leader lacks, although they may have been acknowledged.
+//! Records that a follower has and its leader lacks. They are kept in a file before they are truncated.
+//!
+//! | the records were | the file stays | health |
+//! |---|---|---|
+//! | committed, or acknowledged by this broker with acks=1 | until an operator removes it | a loss |
+//! | perhaps acknowledged by other brokers | until an operator removes it | a note |
+//! | never committed | for a while, if the disk has room | a note |
 //!
 //! A diverging tail was never committed, unless the other disks have lost it without a trace and
 //! elected a leader while this broker was away. Only a restart can bring such a loss to light. So
-//! the tail is kept in a file and reported if the leader has restarted since it was written, or if
-//! an unclean election or a recovery of the quorum may have given it up, or if an operator may have
-//! put it here.
+//! the tail may have been acknowledged if the leader has restarted since it was written, if an
+//! election or a recovery of the quorum may have given it up, or if an operator may have put it here.
 
 use std::ops::Range;
 
@@ -15,19 +20,33 @@ use quipu_metadata::Metadata;
 use quipu_protocol::ids::{LogId, Offset};
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
-use quipu_storage::names;
-use quipu_storage::ops::{StoreOp, TailKind};
+use quipu_storage::ops::{Keep, StoreOp};
+use quipu_storage::{kept, names};
 
 use crate::Replicas;
+use crate::cleanup::kept_records;
 use crate::cleanup::log_removal::Contents;
+use crate::damage::loss_ledger::Loss;
 use crate::damage::truncation_reports;
 
-const UNLESS_LOST: &str = "They were never acknowledged with acks=all, unless the disks of other \
-                           brokers have lost synced data";
-const LEFT_BEHIND: &str = "They may have been acknowledged: the leader was chosen without them";
+/// Whether the records of a tail were acknowledged.
+#[derive(Clone, Copy)]
+enum Acknowledged {
+    /// Those below this offset were, as the text says.
+    Below(Offset, &'static str),
+    /// They may have been, as the text says.
+    Perhaps(&'static str),
+}
+
+const UNLESS_LOST: Acknowledged = Acknowledged::Perhaps(
+    "They were never acknowledged with acks=all, unless the disks of other brokers have lost synced \
+     data",
+);
+const LEFT_BEHIND: Acknowledged =
+    Acknowledged::Perhaps("They may have been acknowledged: the leader was chosen without them");
 
 impl Replicas {
-    /// Keeps the records that a truncation to `from` will remove, if they may have been acknowledged.
+    /// Keeps the records that a truncation to `from` will remove.
     pub(crate) fn keep_diverged_tail(
         &mut self,
         metadata: &Metadata,
@@ -35,14 +54,22 @@ impl Replicas {
         log: LogId,
         from: Offset,
     ) {
+        // A copy has only what a leader has sent, and the old log is compared once it is complete.
         let Some(partition) = self.partitions.get(&log).filter(|it| it.copy.is_none()) else {
             return;
         };
 
-        if Contents::of(partition).may_be_left_behind(metadata.image(), log) {
-            self.keep_tail(step, log, from, LEFT_BEHIND);
-        } else if has_restarted_leader(metadata, log, partition.appended_at) {
-            self.keep_tail(step, log, from, UNLESS_LOST);
+        let to = partition.log.end();
+        let doubt = if Contents::of(partition).may_be_left_behind(metadata.image(), log) {
+            Some(LEFT_BEHIND)
+        } else {
+            has_restarted_leader(metadata, log, partition.appended_at).then_some(UNLESS_LOST)
+        };
+
+        if let Some(acknowledged) = self.take_acknowledged_alone(log, from).or(doubt) {
+            self.keep_tail(step, log, from, acknowledged);
+        } else if from < to && kept_records::has_room_for_tail(metadata, self, log) {
+            self.lanes.store(step, StoreOp::KeepTail { log, from, to, keep: Keep::ForAWhile });
         }
     }
 
@@ -51,13 +78,19 @@ impl Replicas {
         self.keep_tail(step, LogId::METADATA, from, UNLESS_LOST)
     }
 
-    /// Keeps the committed records from an offset on, which an unclean election has given up.
-    pub(crate) fn keep_abandoned_tail(&mut self, step: &mut StepContext, log: LogId, from: Offset) {
+    /// Keeps the committed records that an unclean election has given up, and those after them.
+    pub(crate) fn keep_abandoned_tail(
+        &mut self,
+        step: &mut StepContext,
+        log: LogId,
+        committed: Range<Offset>,
+    ) {
         let Some(partition) = self.partitions.get(&log) else { return };
-        let from = from.max(partition.log.start());
+        let from = committed.start.max(partition.log.start());
+        let to = committed.end.max(partition.acknowledged_alone);
 
         let meaning = "An unclean election has given them up, although they were committed";
-        self.keep_tail(step, log, from, meaning);
+        self.keep_tail(step, log, from, Acknowledged::Below(to, meaning));
     }
 
     /// Keeps a log that is about to begin again, if its leader may lack committed records of it.
@@ -71,7 +104,7 @@ impl Replicas {
 
         if Contents::of(partition).may_be_left_behind(metadata.image(), log) {
             let meaning = "The leader may have some of them: the logs could not be compared";
-            self.keep_tail(step, log, partition.log.start(), meaning);
+            self.keep_tail(step, log, partition.log.start(), Acknowledged::Perhaps(meaning));
         }
     }
 
@@ -88,21 +121,34 @@ impl Replicas {
 
         let is_left_behind = Contents::of(partition).may_be_left_behind(metadata.image(), log);
         let has_expired = old.end() <= partition.log.start() && !is_left_behind;
-        let from = divergence::common_end(old, &partition.log).unwrap_or(old.start());
+        let common_end = divergence::common_end(old, &partition.log);
+        let from = common_end.unwrap_or(old.start());
         let to = old.end();
+        let high = old.high_watermark();
+
+        let alone = self.take_acknowledged_alone(log, from);
         if has_expired || from >= to {
             return;
         }
 
-        let meaning = if from < old.high_watermark() {
-            "Some were committed, so the leader may have lost them"
-        } else if is_left_behind {
-            LEFT_BEHIND
-        } else {
-            UNLESS_LOST
+        let were_committed = "Some were committed, so the leader may have lost them";
+        let acknowledged = match (common_end, alone) {
+            (Some(_), _) if from < high => Acknowledged::Below(high, were_committed),
+            (Some(_), Some(alone)) => alone,
+            _ if from < high => Acknowledged::Perhaps(were_committed),
+            _ if is_left_behind => LEFT_BEHIND,
+            _ => UNLESS_LOST,
         };
-        self.report_tail(step, log, from..to, meaning);
+        self.report_tail(step, log, from..to, acknowledged);
         self.lanes.store(step, StoreOp::KeepOutdatedTail { log, from, to });
+    }
+
+    /// Forgets that this broker has acknowledged records from an offset on, and returns that it has.
+    fn take_acknowledged_alone(&mut self, log: LogId, from: Offset) -> Option<Acknowledged> {
+        let end = &mut self.partitions.get_mut(&log)?.acknowledged_alone;
+        let meaning = "This broker had acknowledged records among them with acks=1";
+
+        (from < *end).then(|| Acknowledged::Below(std::mem::replace(end, from), meaning))
     }
 
     fn keep_tail(
@@ -110,13 +156,13 @@ impl Replicas {
         step: &mut StepContext,
         log: LogId,
         from: Offset,
-        meaning: &str,
+        acknowledged: Acknowledged,
     ) -> bool {
         let end = self.log(log).map(Log::end);
         let Some(to) = end.filter(|end| from < *end) else { return false };
 
-        self.report_tail(step, log, from..to, meaning);
-        self.lanes.store(step, StoreOp::KeepTail { log, from, to });
+        self.report_tail(step, log, from..to, acknowledged);
+        self.lanes.store(step, StoreOp::KeepTail { log, from, to, keep: Keep::UntilRemoved });
 
         true
     }
@@ -126,12 +172,13 @@ impl Replicas {
         step: &mut StepContext,
         log: LogId,
         offsets: Range<Offset>,
-        meaning: &str,
+        acknowledged: Acknowledged,
     ) {
         let topic = self.topic_of(log).unwrap_or_default();
         let Range { start: from, end: to } = offsets;
+        let (Acknowledged::Below(_, meaning) | Acknowledged::Perhaps(meaning)) = acknowledged;
 
-        let file = names::tail(&names::log_dir(log, topic), from, to, TailKind::Diverged);
+        let file = kept::diverged_tail(&names::log_dir(log, topic), from, to, Keep::UntilRemoved);
         let description = format!(
             "{topic}-{} had records that its leader lacks: {} truncated, and the bytes are kept in \
              {file}. {meaning}",
@@ -140,10 +187,11 @@ impl Replicas {
         );
         step.warn(Subject::log(log).line(description.clone()));
 
-        let of_metadata = self.metadata_replica.as_mut().map(|it| &mut it.losses);
-        if let Some(losses) = self.partitions.get_mut(&log).map(|it| &mut it.losses).or(of_metadata)
+        if let Acknowledged::Below(end, _) = acknowledged
+            && from < end
         {
-            losses.diverged = Some(description);
+            let loss = Loss::new(log, topic, from..end, description);
+            self.losses.note(loss);
         }
     }
 }

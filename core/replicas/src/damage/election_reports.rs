@@ -25,7 +25,7 @@ impl Replicas {
         let me = metadata.me();
         let is_copy = self.found.is_copy();
 
-        replica.losses.partition_changed(me, state, &replica.log);
+        replica.truncated.partition_changed(&mut self.losses, me, state, &replica.log);
 
         // A replica gets back into the ISR by an election or by catching up. Either shows that its log is complete.
         let awaits_comparison = is_copy && state.leader.is_none();

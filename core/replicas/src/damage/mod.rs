@@ -3,6 +3,8 @@
 pub(crate) mod damaged_logs;
 pub(crate) mod diverged_tails;
 pub(crate) mod election_reports;
+pub(crate) mod loss_ledger;
+pub(crate) mod loss_reports;
 pub(crate) mod outdated_logs;
 pub(crate) mod salvaged_transactions;
 pub(crate) mod scrubber;

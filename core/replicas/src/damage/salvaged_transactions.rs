@@ -16,7 +16,7 @@ pub(crate) fn abort(
     log: LogId,
 ) {
     let Some(replica) = replicas.partitions.get_mut(&log) else { return };
-    let Some(at) = replica.losses.salvaged_at.take() else { return };
+    let Some(at) = replica.truncated.salvaged_at.take() else { return };
     let producers = replica.log.producers();
     if replica.log.end() != at {
         return;

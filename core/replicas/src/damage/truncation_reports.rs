@@ -1,7 +1,6 @@
-//! Reports of truncated records that may have been acknowledged: a line in the log, and a finding
-//! of the health check unless another replica had them.
+//! Reports of the records that a start has truncated or missed: a line in the log, and a loss in
+//! the ledger unless another replica had them.
 
-use quipu_base::health::problem::Problem;
 use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_log::log::Log;
 use quipu_metadata::Metadata;
@@ -11,107 +10,94 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::ops::{RecoveredLog, TailKind, TruncatedTail};
 
 use crate::Replicas;
-use crate::condition::Condition;
+use crate::damage::loss_ledger::{Loss, LossLedger};
 use crate::replica::Replica;
 use crate::startup::FoundAtStart;
-
-/// The most losses that the health check names.
-const SHOWN: usize = 20;
 
 /// What follows the description of a loss in the log.
 const REMEDY: &str =
     "Records that another replica has are copied from there. Check the disk of this broker";
 
-/// The signs that one log has lost records in this run.
+/// What the start has truncated from a log, until the replica leads.
 #[derive(Debug, Default)]
-pub(crate) struct Losses {
-    /// What the start has truncated, until the replica leads.
-    at_start: Option<Loss>,
-    /// The description of records that no other replica had.
-    pub(crate) lost: Option<String>,
-    /// The description of the records that were last taken out because the cluster lacked them.
-    pub(crate) diverged: Option<String>,
-    /// The offset at which `--salvage` has truncated the log, until it leads.
+pub(crate) struct StartTruncation {
+    missing: Option<Missing>,
+    /// The offset at which `--salvage` has truncated the log.
     pub(crate) salvaged_at: Option<Offset>,
 }
 
-/// Records that a log may have lost.
+/// Records that a log lacks. They are lost unless another replica has them.
 #[derive(Debug)]
-struct Loss {
+struct Missing {
     /// The offset at which the log has ended since.
     from: Offset,
     /// The stored high watermark.
     committed: Offset,
     /// The leader epoch in which the partition was last seen without a leader.
     leaderless_in: Option<LeaderEpoch>,
-    description: String,
+    loss: Loss,
 }
 
-impl Loss {
-    fn new(from: Offset, committed: Offset, description: String) -> Loss {
-        Loss { from, committed, leaderless_in: None, description }
+impl Missing {
+    fn new(from: Offset, committed: Offset, loss: Loss) -> Missing {
+        Missing { from, committed, leaderless_in: None, loss }
     }
 }
 
-impl Losses {
+impl StartTruncation {
     /// Notes that this broker leads a log that ends at this offset. If the log has not grown since
     /// its truncation, no other replica had the records.
-    pub(crate) fn leads(&mut self, end: Offset) {
-        if let Some(loss) = self.at_start.take().filter(|loss| loss.from == end) {
-            self.lost = Some(loss.description);
+    pub(crate) fn leads(&mut self, ledger: &mut LossLedger, log: LogId, end: Offset) {
+        if let Some(missing) = self.missing.take().filter(|missing| missing.from == end) {
+            ledger.note_short_log(log, end, missing.loss);
         }
     }
 
     /// Follows a change of the partition. Once the log is in sync again after an election, it shows
     /// whether the winner had the committed records.
-    pub(crate) fn partition_changed(&mut self, me: BrokerId, state: &PartitionState, log: &Log) {
-        let Some(loss) = &mut self.at_start else { return };
+    pub(crate) fn partition_changed(
+        &mut self,
+        ledger: &mut LossLedger,
+        me: BrokerId,
+        state: &PartitionState,
+        log: &Log,
+    ) {
+        let Some(missing) = &mut self.missing else { return };
         if state.leader.is_none() {
-            loss.leaderless_in = Some(state.leader_epoch);
+            missing.leaderless_in = Some(state.leader_epoch);
             return;
         }
 
-        let Some(epoch) = loss.leaderless_in.take_if(|_| state.isr.contains(&me)) else { return };
+        let Some(epoch) = missing.leaderless_in.take_if(|_| state.isr.contains(&me)) else {
+            return;
+        };
         let later = log.epochs().newest(usize::MAX).iter().find(|it| it.epoch > epoch);
         let kept = later.map_or(log.end(), |it| it.start);
 
-        if kept < loss.committed {
-            self.lost =
-                Some(format!("{}. The partition went on from offset {kept}", loss.description));
+        if let Some(Missing { from, mut loss, .. }) = self.missing.take_if(|it| kept < it.committed)
+        {
+            loss.description += &format!(". The partition went on from offset {kept}");
+            loss.offsets = loss.offsets.saturating_add_signed(from.0 - kept.0);
+            ledger.note_short_log(log.id(), from, loss);
         }
     }
 }
 
 impl Replicas {
-    /// Returns the losses that no other replica has made up for, and the logs that are ahead of their leaders.
-    pub(crate) fn loss_problems(&self, metadata: &Metadata) -> Vec<Problem> {
+    /// Notes a damaged journal as a loss, if a partition has no other replica.
+    pub(crate) fn note_damaged_journal(&mut self, metadata: &Metadata) {
         let is_only_copy = |it: &Replica| {
             metadata.image().partition(it.log.id()).is_some_and(|state| state.replicas.len() == 1)
         };
-        let journal = self.found.journal_report().filter(|_| self.iter().any(is_only_copy));
 
-        let name = |it: &Replica| Some((it.topic.clone(), it.log.id().partition));
-        let all = || {
-            let of_metadata = self.metadata_replica.iter().map(|it| (None, &it.losses));
-            of_metadata.chain(self.partitions.values().map(|it| (Some(it), &it.losses)))
-        };
+        // A start may have ended before it came here, so the stored crash counts.
+        let Some(crash) = self.found.crash.filter(|crash| crash.is_journal_damaged) else { return };
+        if self.iter().any(is_only_copy) {
+            let file = self.found.damaged_journal.as_deref().unwrap_or("append-journal*.damaged");
+            let crashed_at = crash.checkpoint.map(|(_, end)| end).unwrap_or_default();
 
-        let lost = all()
-            .filter_map(|(replica, losses)| Some((losses.lost.clone()?, replica.and_then(name))));
-        let lost = journal.map(|report| (report, None)).into_iter().chain(lost);
-        let lost = lost.map(|(report, partition)| Problem::RecordsLost { partition, report });
-
-        let ahead = self.partitions.values().filter_map(|replica| {
-            let Condition::AheadOfLeader { why, .. } = &replica.condition else { return None };
-            let report = format!("{replica} is offline: {why}");
-            Some(Problem::LeaderLacksRecords { partition: name(replica), report })
-        });
-        let diverged = all().filter_map(|(replica, losses)| {
-            let report = losses.diverged.clone()?;
-            Some(Problem::RecordsDiverged { partition: replica.and_then(name), report })
-        });
-
-        lost.take(SHOWN).chain(ahead.take(SHOWN)).chain(diverged.take(SHOWN)).collect()
+            self.losses.note_damaged_journal(crashed_at, journal_report(file));
+        }
     }
 }
 
@@ -121,14 +107,14 @@ impl FoundAtStart {
         &self,
         step: &mut StepContext,
         found: &RecoveredLog,
-    ) -> Losses {
-        if let Some(journal) = self.journal_report() {
-            step.warn(format!("{journal}. {REMEDY}"));
+    ) -> StartTruncation {
+        if let Some(file) = &self.damaged_journal {
+            step.warn(format!("{}. {REMEDY}", journal_report(file)));
         }
 
-        let mut losses = Losses::default();
-        self.report_truncation(step, &mut losses, CLUSTER_METADATA, found, Offset(0));
-        losses
+        let mut truncation = StartTruncation::default();
+        self.report_truncation(step, &mut truncation, CLUSTER_METADATA, found, Offset(0));
+        truncation
     }
 
     /// Logs what recovery has truncated from a log, or what the log lacks below its stored high
@@ -136,12 +122,12 @@ impl FoundAtStart {
     pub(crate) fn report_truncation(
         &self,
         step: &mut StepContext,
-        losses: &mut Losses,
+        truncation: &mut StartTruncation,
         topic: &str,
         log: &RecoveredLog,
         high: Offset,
     ) -> bool {
-        losses.salvaged_at = log.is_salvaged.then_some(log.end);
+        truncation.salvaged_at = log.is_salvaged.then_some(log.end);
 
         let name = format!("{topic}-{}", log.log.partition);
         let had =
@@ -172,8 +158,15 @@ impl FoundAtStart {
 
         step.warn(format!("{description}. {REMEDY}"));
 
+        // Any power loss can leave a hole among unsynced batches. Health has a note about their file.
+        if had.is_none() && log.truncated.as_ref().is_some_and(|it| it.kind == TailKind::Holed) {
+            return true;
+        }
+
         let description = description + &open_transactions(topic, log);
-        losses.at_start = Some(Loss::new(log.end, high, description));
+        let to = log.truncated.as_ref().map(|tail| tail.to).max(had.map(|(end, _)| end));
+        let loss = Loss::new(log.log, topic, log.end..to.unwrap_or_default(), description);
+        truncation.missing = Some(Missing::new(log.end, high, loss));
 
         true
     }
@@ -183,7 +176,7 @@ impl FoundAtStart {
     pub(crate) fn report_missing(
         &self,
         step: &mut StepContext,
-        losses: &mut Losses,
+        truncation: &mut StartTruncation,
         topic: &str,
         log: LogId,
         high: Offset,
@@ -196,7 +189,8 @@ impl FoundAtStart {
             end.0 - 1
         );
         step.warn(format!("{description}. {REMEDY}"));
-        losses.at_start = Some(Loss::new(Offset(0), high, description));
+        let loss = Loss::new(log, topic, Offset(0)..end, description);
+        truncation.missing = Some(Missing::new(Offset(0), high, loss));
 
         true
     }
@@ -231,15 +225,13 @@ impl FoundAtStart {
             ));
         }
     }
+}
 
-    fn journal_report(&self) -> Option<String> {
-        let file = self.damaged_journal.as_ref()?;
-
-        Some(format!(
-            "the append journal is damaged, so any partition on this broker may lack its newest \
-             records: the journal is kept in {file}"
-        ))
-    }
+fn journal_report(file: &str) -> String {
+    format!(
+        "the append journal is damaged, so any partition on this broker may lack its newest \
+         records: the journal is kept in {file}"
+    )
 }
 
 /// Names a range of offsets as the subject of a sentence, with its verb.

@@ -10,10 +10,11 @@ use quipu_metadata::Metadata;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use quipu_step::step_context::StepContext;
 use quipu_storage::names;
-use quipu_storage::ops::{StoreOp, TailKind};
+use quipu_storage::ops::{Keep, StoreOp, TailKind};
 
 use crate::Replicas;
 use crate::condition::{Condition, UnreadableTail};
+use crate::damage::loss_ledger::Loss;
 use crate::damage::truncation_reports;
 use crate::disks::disk_errors;
 
@@ -110,11 +111,12 @@ fn truncate_unreadable_tail(
         truncation_reports::offsets_were(from, to)
     );
     step.warn(partition.line(description.clone()));
-    partition.losses.lost = Some(description);
+    replicas.losses.note(Loss::new(log, &partition.topic, from..to, description));
+    partition.acknowledged_alone = partition.acknowledged_alone.min(from);
 
     // The damage goes with the tail, so the log need not be copied anew.
     partition.condition.repaired();
-    replicas.lanes.store(step, StoreOp::KeepTail { log, from, to });
+    replicas.lanes.store(step, StoreOp::KeepTail { log, from, to, keep: Keep::UntilRemoved });
 
     let why = "the record was truncated, because the log is damaged before it";
     disk_errors::undo_appends(metadata, replicas, step, log, from, why);

@@ -51,6 +51,9 @@ pub(crate) fn restart_follower(
     let end = partition.log.end();
     partition.log.restart(at, None, &mut replicas.tails);
     partition.heard = (at, at);
+    if partition.copy.is_none() {
+        partition.acknowledged_alone = Offset(0);
+    }
     step.info(
         partition.line(format!(
             "{partition}: the log ended at offset {end} and restarts at {at}: {why}"

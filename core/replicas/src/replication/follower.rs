@@ -192,10 +192,10 @@ fn follow_step(
             }
             follower_log::follow_marks(replicas, step, log);
         }
-        FollowerStep::Lost { anew, to, .. }
+        FollowerStep::Lost { anew, to, high }
             if apply_truncation::is_lost_by_election(metadata, replicas, log) =>
         {
-            replicas.keep_abandoned_tail(step, log, to);
+            replicas.keep_abandoned_tail(step, log, to..high);
 
             let why = "its leader was elected without all committed records (unclean leader \
                        election)";

@@ -38,6 +38,6 @@ pub(crate) fn continue_objects(
     )));
 
     let high = replica.log.high_watermark();
-    replicas.keep_abandoned_tail(step, log, high);
+    replicas.keep_abandoned_tail(step, log, high..high);
     apply_truncation::restart_follower(replicas, step, log, tier.end, "the objects end there");
 }

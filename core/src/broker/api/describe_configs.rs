@@ -29,7 +29,6 @@ use quipu_protocol::wire::messages::describe_configs::{
 };
 use quipu_protocol::wire::resource_type::{BROKER_LOGGER, CLIENT_METRICS, GROUP};
 use quipu_step::request_context::RequestContext;
-use quipu_step::step_context::StepContext;
 
 use crate::broker::router::Router;
 use crate::broker::{loggers, status_configs};
@@ -67,7 +66,7 @@ pub(crate) fn handle(context: RequestContext, router: &Router, request: Describe
         }
 
         let keys = asked.configuration_keys.as_ref().map_or(0, Vec::len);
-        let result = describe_resource(router, context.step, asked, details);
+        let result = describe_resource(router, &context, asked, details);
         let bytes: usize = result.configs.iter().map(memory_bytes).sum();
 
         room = room.saturating_sub(bytes + (1 + keys) * WORK_BYTES);
@@ -127,7 +126,7 @@ fn unknown_configs(
 
 fn describe_resource(
     router: &Router,
-    step: &StepContext,
+    context: &RequestContext,
     asked: DescribeConfigsResource,
     show: Details,
 ) -> DescribeConfigsResult {
@@ -136,7 +135,7 @@ fn describe_resource(
         GROUP => describe_group_configs(metadata, coordinators.groups(), &asked, show),
         BROKER_LOGGER => describe_loggers(metadata, log_levels, &asked.resource_name),
         CLIENT_METRICS => describe_subscription(metadata, &asked.resource_name, show),
-        _ => described(router, step, &asked, show),
+        _ => described(router, context, &asked, show),
     };
     let (mut configs, error_code, error_message) = split_result(found);
     configs.retain(|it| wants(&asked, &it.name));
@@ -159,7 +158,7 @@ fn wants(asked: &DescribeConfigsResource, name: &str) -> bool {
 
 fn described(
     router: &Router,
-    step: &StepContext,
+    context: &RequestContext,
     asked: &DescribeConfigsResource,
     show: Details,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
@@ -188,7 +187,7 @@ fn described(
                 if let Some(ms) = metadata.config().remote.upload_interval_ms {
                     show_default(&mut entries, UPLOAD_INTERVAL, || ms as usize);
                 }
-                entries.extend(status_configs::entries(router, step.history(), step.now, named));
+                entries.extend(status_configs::entries(router, context, named));
 
                 let mut own =
                     unknown_configs(metadata, ConfigOwner::Broker(id), Source::DynamicBroker);

@@ -49,6 +49,14 @@ impl Router {
         self.membership.apply(&self.metadata, step, delta);
         self.controller.apply(&mut self.metadata, step, delta);
         self.replicas.remove_topics(&self.metadata, step, delta);
+
+        let directory = self.membership.lifecycle().identity().directory_id;
+        self.replicas.note_forced_elections(
+            &self.metadata,
+            step,
+            directory,
+            &delta.forced_elections,
+        );
         self.pass_events(step);
 
         if !self.metadata.is_ready() {

@@ -20,7 +20,7 @@ use quipu_step::step_context::StepContext;
 use quipu_step::{cordon_checks, repeated_names};
 
 use crate::broker::router::Router;
-use crate::broker::{api, loggers};
+use crate::broker::{api, loggers, loss_acknowledgements};
 
 impl Router {
     /// Serves a client's request, unless it must wait or is sent away.
@@ -76,6 +76,12 @@ impl Router {
         // The broker that has the client writes the audit log, whichever broker decides.
         if !to.is_forwarded() {
             context.step.audit().ask(to, context.client, &api);
+        }
+
+        if let Api::IncrementalAlterConfigs(request) = &api
+            && loss_acknowledgements::is_one(request)
+        {
+            return loss_acknowledgements::handle(context, metadata, &mut self.replicas, request);
         }
 
         cordon_checks::refuse_wrong_cordons(metadata, context.step, to, &mut api);

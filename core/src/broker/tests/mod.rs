@@ -36,6 +36,7 @@ mod history;
 mod in_sync;
 mod left_out_settings;
 mod loggers;
+mod losses;
 mod metrics;
 mod moving;
 mod observers;

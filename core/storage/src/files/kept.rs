@@ -1,20 +1,36 @@
 //! Records that were set aside: truncated tails, damaged journals, stray segments, and whole logs.
-//! Only an operator removes them.
+//! Only an operator removes them, except for the tails that were never committed.
 
 use std::collections::BTreeSet;
 
 use quipu_protocol::ids::Offset;
 
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
-use crate::files::names;
 use crate::files::names::{FileKind, Named, log_of};
-use crate::ops::KeptRecords;
+use crate::files::{checksummed_file, names};
+use crate::ops::{Keep, KeptRecords, TailKind};
 
 /// The number of bytes that are compared at once.
 const CHUNK: usize = 256 << 10;
 
 /// The endings of the files that are kept.
 const SUFFIXES: [&str; 4] = [".holed", ".damaged", ".diverged", names::STRAY];
+
+/// The part of a name that marks a tail which expires. Earlier releases keep it like any other.
+const EXPIRING: &str = ".uncommitted.";
+
+/// Returns the path of the file that keeps these offsets when a follower truncates them.
+pub fn diverged_tail(dir: &str, from: Offset, to: Offset, keep: Keep) -> String {
+    match keep {
+        Keep::UntilRemoved => names::tail(dir, from, to, TailKind::Diverged),
+        Keep::ForAWhile => format!("{dir}/{:020}-{:020}{EXPIRING}diverged", from.0, to.0),
+    }
+}
+
+/// Returns whether a file is a tail that only an operator may remove.
+pub(crate) fn is_lasting_tail(name: &str) -> bool {
+    is_tail(name) && !name.contains(EXPIRING)
+}
 
 /// Returns whether a file has bytes that were taken out of a log, and may have been acknowledged.
 pub fn is_tail(name: &str) -> bool {
@@ -45,6 +61,14 @@ pub fn remove<D: Disk>(disk: &D, kept: &KeptRecords) -> DiskResult<()> {
     disk.rename(&kept.path, &format!("{stem}{}", names::DELETED))
 }
 
+/// Removes a tail that has expired. If a power loss brings it back, it expires again.
+pub(crate) fn expire<D: Disk>(disk: &D, path: &str) -> DiskResult<()> {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    assert!(is_tail(name) && !is_lasting_tail(name), "{path} does not expire");
+
+    checksummed_file::remove_if_there(disk, path)
+}
+
 /// Finds what is set aside under these names in the root of a log directory.
 pub(crate) fn find<'a, D: Disk>(
     disk: &D,
@@ -64,7 +88,13 @@ pub(crate) fn find<'a, D: Disk>(
 
 fn find_in<D: Disk>(disk: &D, place: &str) -> DiskResult<Vec<KeptRecords>> {
     let log = log_of(place);
-    let file = |path: String, bytes: u64| KeptRecords { path, log, bytes, is_whole_log: false };
+    let file = |path: String, bytes: u64| KeptRecords {
+        path,
+        log,
+        bytes,
+        is_whole_log: false,
+        expiring_since: None,
+    };
     if log.is_none() {
         return Ok(vec![file(place.to_owned(), disk.len(&disk.open(place)?)?)]);
     }
@@ -73,13 +103,23 @@ fn find_in<D: Disk>(disk: &D, place: &str) -> DiskResult<Vec<KeptRecords>> {
     let files = || entries.iter().filter_map(|(name, bytes)| Some((name, (*bytes)?)));
     let tails = files().filter(|(name, _)| is_tail(name));
     if !place.ends_with(names::ASIDE) {
-        return Ok(tails.map(|(name, bytes)| file(format!("{place}/{name}"), bytes)).collect());
+        let tail = |(name, bytes): (&String, u64)| {
+            let path = format!("{place}/{name}");
+            if is_lasting_tail(name) {
+                return Some(file(path, bytes));
+            }
+
+            // Another lane may have removed it just now.
+            let expiring_since = Some(disk.written_at(&path).ok()?);
+            Some(KeptRecords { expiring_since, ..file(path, bytes) })
+        };
+        return Ok(tails.filter_map(tail).collect());
     }
 
     let in_segments: u64 =
         files().filter(|(name, _)| is_segment(name)).map(|(_, bytes)| bytes).sum();
     let bytes = in_segments + tails.map(|(_, bytes)| bytes).sum::<u64>();
-    Ok(vec![KeptRecords { path: place.to_owned(), log, bytes, is_whole_log: in_segments > 0 }])
+    Ok(vec![KeptRecords { is_whole_log: in_segments > 0, ..file(place.to_owned(), bytes) }])
 }
 
 /// Sets aside a segment file that is not part of its log, durably.

@@ -1,5 +1,5 @@
 //! Small files with state of the machine that must outlast a restart. One that is missing or torn is
-//! ignored.
+//! ignored, except for the losses.
 
 use std::collections::BTreeMap;
 
@@ -19,25 +19,54 @@ fn name(file: StateFile) -> &'static str {
         StateFile::UsedRecoveryFlag => "recover-quorum-used",
         StateFile::UnreviewedLogs => "logs-unreviewed",
         StateFile::ClockStep => "clock-step",
+        StateFile::Losses => "losses",
     }
 }
 
-/// Replaces a file, or removes it. A full disk keeps the previous one.
-pub(crate) fn save<D: Disk>(disk: &D, file: StateFile, contents: Option<&[u8]>) -> DiskResult<()> {
-    let Some(contents) = contents else {
-        return checksummed_file::remove_if_there(disk, name(file));
-    };
-    let sealed = checksummed_file::seal(VERSION, contents);
+/// The writer of the files.
+#[derive(Default)]
+pub(crate) struct StateFiles {
+    /// The newest losses, while the disk has no room for them.
+    unsaved_losses: Option<Bytes>,
+}
 
-    let saved = match file {
-        StateFile::ScrubPosition => {
-            checksummed_file::replace(disk, name(file), sealed, Durability::Unsynced)
+impl StateFiles {
+    /// Replaces a file, or removes it. A full disk keeps the previous one.
+    pub(crate) fn save<D: Disk>(
+        &mut self,
+        disk: &D,
+        file: StateFile,
+        contents: Option<Bytes>,
+    ) -> DiskResult<()> {
+        let Some(contents) = contents else {
+            return checksummed_file::remove_if_there(disk, name(file));
+        };
+        let sealed = checksummed_file::seal(VERSION, &contents);
+
+        let saved = match file {
+            StateFile::ScrubPosition => {
+                checksummed_file::replace(disk, name(file), sealed, Durability::Unsynced)
+            }
+            StateFile::UsedRecoveryFlag
+            | StateFile::UnreviewedLogs
+            | StateFile::ClockStep
+            | StateFile::Losses => checksummed_file::replace_durably(disk, name(file), sealed),
+        };
+
+        let lacks_room = saved.as_ref().is_err_and(DiskError::is_shortage);
+        if file == StateFile::Losses {
+            self.unsaved_losses = lacks_room.then_some(contents);
         }
-        StateFile::UsedRecoveryFlag | StateFile::UnreviewedLogs | StateFile::ClockStep => {
-            checksummed_file::replace_durably(disk, name(file), sealed)
+        if lacks_room { Ok(()) } else { saved }
+    }
+
+    /// Tries again to store the losses that have found no room.
+    pub(crate) fn save_unsaved<D: Disk>(&mut self, disk: &D) -> DiskResult<()> {
+        match self.unsaved_losses.take() {
+            None => Ok(()),
+            unsaved => self.save(disk, StateFile::Losses, unsaved),
         }
-    };
-    if saved.as_ref().is_err_and(DiskError::is_shortage) { Ok(()) } else { saved }
+    }
 }
 
 /// Reads the files that exist.
@@ -52,6 +81,11 @@ pub(crate) fn load<D: Disk>(disk: &D) -> DiskResult<BTreeMap<StateFile, Bytes>> 
     ] {
         let contents = checksummed_file::read_sealed(disk, name(file), VERSION)?;
         found.extend(contents.map(|contents| (file, contents)));
+    }
+
+    if let Some(sealed) = checksummed_file::read_whole(disk, name(StateFile::Losses))? {
+        let contents = checksummed_file::unseal(VERSION, &sealed).unwrap_or_default();
+        found.insert(StateFile::Losses, contents);
     }
     Ok(found)
 }

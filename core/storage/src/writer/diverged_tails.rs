@@ -15,7 +15,7 @@ use crate::files::kept;
 use crate::files::names::{self, FileKind};
 use crate::files::truncated_tails::{self, FileRange};
 use crate::locks::read;
-use crate::ops::TailKind;
+use crate::ops::{Keep, TailKind};
 use crate::segment::log_state::LogState;
 use crate::writer::log_writer::LogWriter;
 use crate::writer::store::Store;
@@ -25,15 +25,23 @@ use crate::writer::truncate;
 /// never reported as stored. [`LogId::outdated`] names the outdated log of a copy.
 pub(crate) fn save_diverged_tails<D: Disk>(
     store: &mut Store<D>,
-    tails: BTreeMap<LogId, Range<Offset>>,
+    tails: BTreeMap<LogId, (Range<Offset>, Keep)>,
 ) -> Result<(), StoreError> {
     let mut copies = Vec::new();
 
     // The new directory entries of this round must not become durable without their segments.
     store.sync_round()?;
 
-    for (log, offsets) in tails {
+    for (log, (offsets, keep)) in tails {
         let (writer, state) = writer_and_state(store, log);
+
+        // The truncation still has to keep an earlier tail, which must not expire.
+        let (offsets, keep) = match &writer.unsaved_tail {
+            Some(unsaved) if keep == Keep::ForAWhile => {
+                (offsets.start.min(unsaved.start)..unsaved.end, Keep::UntilRemoved)
+            }
+            _ => (offsets, keep),
+        };
         writer.unsaved_tail = None;
         if state.offline.is_some()
             || writer.pending_reset.is_some()
@@ -42,8 +50,10 @@ pub(crate) fn save_diverged_tails<D: Disk>(
             continue;
         }
 
-        let path = names::tail(&state.dir, offsets.start, offsets.end, TailKind::Diverged);
-        let tmp = format!("{path}{}", names::TMP);
+        let path = kept::diverged_tail(&state.dir, offsets.start, offsets.end, keep);
+        // A start removes the leftovers of this name, also one of an earlier release.
+        let tmp =
+            names::tail(&state.dir, offsets.start, offsets.end, TailKind::Diverged) + names::TMP;
         let ranges = ranges_from(store, log, &state, offsets.start);
 
         match ranges.and_then(|ranges| truncated_tails::copy(&store.shared.disk, &ranges, &tmp)) {
@@ -56,7 +66,8 @@ pub(crate) fn save_diverged_tails<D: Disk>(
                 remove_if_there(&store.shared.disk, &tmp)?;
 
                 // A broker needs its metadata to free space.
-                let must_wait = error.is_shortage() && log != LogId::METADATA;
+                let must_wait =
+                    error.is_shortage() && log != LogId::METADATA && keep == Keep::UntilRemoved;
                 writer_and_state(store, log).0.unsaved_tail = must_wait.then_some(offsets);
             }
             Err(error) => return Err(error.into()),
@@ -83,7 +94,7 @@ pub(crate) fn save_unsaved_tails<D: Disk>(
     logs: impl Iterator<Item = LogId>,
 ) -> Result<(), StoreError> {
     let unsaved = logs.filter_map(|log| Some((log, store.writer(log).unsaved_tail.clone()?)));
-    let tails: BTreeMap<LogId, Range<Offset>> = unsaved.collect();
+    let tails = BTreeMap::from_iter(unsaved.map(|(log, tail)| (log, (tail, Keep::UntilRemoved))));
 
     if tails.is_empty() { Ok(()) } else { save_diverged_tails(store, tails) }
 }

@@ -12,11 +12,10 @@ use crate::compaction::replace;
 use crate::disk::{Disk, DiskResult};
 use crate::error::{LogDirFailure, StoreError};
 use crate::files::{
-    crash_file, election, high_watermark_file, meta_properties, names, origin, state_files,
-    synced_ends,
+    crash_file, election, high_watermark_file, kept, meta_properties, names, origin, synced_ends,
 };
 use crate::locks::{read, write};
-use crate::ops::{StoreOp, Stored};
+use crate::ops::{Keep, StoreOp, Stored};
 use crate::placement::PlacementChanges;
 use crate::writer::append_journal::RoundKind;
 use crate::writer::diverged_tails::{save_diverged_tails, save_unsaved_tails};
@@ -135,6 +134,7 @@ impl<D: Disk> Store<D> {
         let ends = self.advance_synced_ends()?;
         synced_ends::write(&self.shared.disk, ends)?;
         self.empty_deleted()?;
+        self.state_files.save_unsaved(&self.shared.disk)?;
 
         Ok(crash_file::keep(&self.shared.disk, &mut self.unsaved_crash)?)
     }
@@ -239,7 +239,7 @@ impl<D: Disk> Store<D> {
             }
             StoreOp::KeepTail { .. } => {
                 let tails = together(&op, later, |op| match op {
-                    StoreOp::KeepTail { from, to, .. } => Some(*from..*to),
+                    StoreOp::KeepTail { from, to, keep, .. } => Some((*from..*to, *keep)),
                     _ => None,
                 });
                 save_diverged_tails(self, tails)
@@ -256,7 +256,7 @@ impl<D: Disk> Store<D> {
             }
             StoreOp::BeginCopy { log } => self.begin_copy(log),
             StoreOp::KeepOutdatedTail { log, from, to } => {
-                save_diverged_tails(self, [(log.outdated(), from..to)].into())
+                save_diverged_tails(self, [(log.outdated(), (from..to, Keep::UntilRemoved))].into())
             }
             StoreOp::FinishCopy { log } => self.finish_copy(log),
             StoreOp::AbandonCopy { log } => self.abandon_copy(log),
@@ -278,8 +278,9 @@ impl<D: Disk> Store<D> {
             StoreOp::Place(changes) => self.place(changes),
             StoreOp::ForgetCrash => self.forget_crash(),
             StoreOp::Remember(file, contents) => {
-                Ok(state_files::save(&self.shared.disk, file, contents.as_deref())?)
+                Ok(self.state_files.save(&self.shared.disk, file, contents)?)
             }
+            StoreOp::ExpireTail { path } => Ok(kept::expire(&self.shared.disk, &path)?),
             StoreOp::ListKept => {
                 self.round.lists_kept = true;
                 Ok(())

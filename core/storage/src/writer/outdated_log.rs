@@ -64,7 +64,7 @@ pub(crate) fn keep_tails_aside<D: Disk>(disk: &D, dir: &str, aside: &str) -> Dis
 /// Returns the other files of a directory if it has truncated tails that are worth keeping.
 pub(crate) fn files_beside_tails<D: Disk>(disk: &D, dir: &str) -> DiskResult<Option<Vec<String>>> {
     let entries = match disk.list(dir) {
-        Ok(entries) if entries.iter().any(|(name, _)| kept::is_tail(name)) => entries,
+        Ok(entries) if entries.iter().any(|(name, _)| kept::is_lasting_tail(name)) => entries,
         Ok(_) => return Ok(None),
         // Nothing is removed unseen.
         Err(error) if error.is_shortage() => Vec::new(),
@@ -72,7 +72,7 @@ pub(crate) fn files_beside_tails<D: Disk>(disk: &D, dir: &str) -> DiskResult<Opt
     };
 
     let others =
-        entries.into_iter().filter(|(name, bytes)| bytes.is_some() && !kept::is_tail(name));
+        entries.into_iter().filter(|(name, bytes)| bytes.is_some() && !kept::is_lasting_tail(name));
     Ok(Some(others.map(|(name, _)| name).collect()))
 }
 

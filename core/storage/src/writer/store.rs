@@ -11,6 +11,7 @@ use crate::error::{LogDirFailure, StoreError};
 use crate::files::election::ElectionFile;
 use crate::files::journal_run::JournalRun;
 use crate::files::placements::PlacementFile;
+use crate::files::state_files::StateFiles;
 use crate::files::synced_ends::SyncedEnds;
 use crate::lanes::FIRST_LANE;
 use crate::writer::shared_point::SharedPoint;
@@ -63,6 +64,7 @@ pub struct Store<D: Disk> {
     pub(crate) is_copy: bool,
     /// The crash before this run, while the disk has no room for `last-crash`.
     pub(crate) unsaved_crash: Option<Crash>,
+    pub(crate) state_files: StateFiles,
     /// The last generation of a segment. The lane uses even numbers, and the cleaner odd ones.
     pub(crate) last_generation: u64,
     /// The first number for files of compacted segments. The recovery point on disk names no such
@@ -107,6 +109,7 @@ impl<D: Disk> Store<D> {
             lost_tail: false,
             is_copy: false,
             unsaved_crash: None,
+            state_files: StateFiles::default(),
             last_generation: 0,
             first_cleaned: 1,
             placements: None,

@@ -1,4 +1,4 @@
-//! S53: once all records of a partition are deleted, the next checkpoint leaves none in a segment.
+//! S45: once all records of a partition are deleted, the next checkpoint leaves none in a segment.
 //!
 //! That takes a new file, so a disk that has lacked room or descriptors is excused. So is a log that has
 //! a second set of files, because it was copied anew or moved.
@@ -39,7 +39,7 @@ impl ExpiredRecordsAreGone {
 
 impl Claim for ExpiredRecordsAreGone {
     fn id(&self) -> &'static str {
-        "S53"
+        "S45"
     }
 
     fn says(&self) -> &'static str {
@@ -64,10 +64,10 @@ impl Claim for ExpiredRecordsAreGone {
         let life = &mut self.lives[scene.server];
 
         match effect {
-            Effect::Store { lane, op: StoreOp::Trim { log, start }, .. } => {
-                if scene.broker.log(*log).is_some_and(|it| it.end() == *start) {
-                    life.emptied.insert(*log, (*lane, None));
-                }
+            Effect::Store { lane, op: StoreOp::Trim { log, start }, .. }
+                if scene.broker.log(*log).is_some_and(|it| it.end() == *start) =>
+            {
+                life.emptied.insert(*log, (*lane, None));
             }
             Effect::Store { lane, mark, op: StoreOp::Checkpoint { clean: false } } => {
                 for (_, checkpoint) in life.emptied.values_mut().filter(|(own, _)| own == lane) {

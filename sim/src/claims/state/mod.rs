@@ -7,6 +7,7 @@
 //! logs need.
 
 pub mod acknowledged_is_durable;
+pub mod acks_1_losses_are_reported;
 pub mod acls_decide;
 pub mod answers_keep_time;
 pub mod backlogs_do_not_wait;
@@ -31,6 +32,8 @@ pub mod latest_offset_is_committed;
 pub mod leaders_have_committed;
 pub mod log_offsets_in_order;
 pub mod logs_stay_on_their_disk;
+pub mod losses_have_a_cause;
+pub mod losses_stay_reported;
 pub mod markers_follow_decisions;
 pub mod metadata_committed_by_majority;
 pub mod metadata_image_matches_log;

@@ -192,6 +192,7 @@ impl Cluster {
         while let Some(input) = inputs.pop_front() {
             let node = &mut self.nodes[at];
             let now = node.now();
+            node.disk.set_clock(now.wall);
             let Some(process) = &mut node.process else { return };
             self.watch.asking(at, &process.broker, &input);
             let mut effects = Vec::new();

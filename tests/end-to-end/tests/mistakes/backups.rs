@@ -89,6 +89,8 @@ fn undeclared_rolling_snapshots_name_a_way_out_that_keeps_the_newest_records() {
     // The newest snapshot was taken while its broker was out of sync.
     health_says(&cluster, &THREE, "elect --unclean");
     done(&cluster, &THREE, &["cluster", "elect", "--unclean", "--all"]);
+    cluster.in_sync(&THREE);
+    cluster.acknowledge_losses(&THREE);
 
     assert_older_backups_catch_up(&mut cluster);
 }

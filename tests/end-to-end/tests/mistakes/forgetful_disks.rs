@@ -55,9 +55,8 @@ fn late_broker_keeps_the_records_that_two_disks_have_lost() {
         .expect("the records are kept");
     assert!(position_of(&bytes, "record 4").is_some());
 
-    for told in [cluster.quipu(&THREE, &["cluster", "health"]).text, cluster.log(3)] {
-        assert_names_the_lost_records(&told, kept);
-    }
+    assert_names_the_lost_records(&cluster.log(3), kept);
+    assert!(cluster.quipu(&THREE, &["cluster", "health"]).text.contains(kept));
 }
 
 #[test]

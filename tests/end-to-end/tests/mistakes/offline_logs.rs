@@ -27,6 +27,9 @@ fn single_broker_serves_a_salvaged_log() {
     cluster.stop(1);
     cluster.start(1, &[]);
     has(&cluster.bootstrap(&[1]), TOPIC, 0..3);
+    health_says(&cluster, &[1], "in 1 partition: 4 offsets");
+
+    cluster.acknowledge_losses(&[1]);
     cluster.healthy(&[1]);
 }
 

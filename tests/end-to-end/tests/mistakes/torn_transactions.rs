@@ -47,8 +47,9 @@ fn health_does_not_judge_transactions_that_the_user_may_not_see() {
         as_admin(&cluster, &[&["acl", "add", "--allow=operator"], acl].concat());
         let told = as_user(&cluster, "operator", &["cluster", "health"]);
 
-        assert_eq!(told.code, 0, "{told:?}");
-        !told.text.contains("not authorized to check the transactions")
+        let is_checked = !told.text.contains("not authorized to check the transactions");
+        assert_eq!(told.code, i32::from(!is_checked), "{told:?}");
+        is_checked
     };
 
     let describe = ["--operation=describe", "--operation=describe-configs"];

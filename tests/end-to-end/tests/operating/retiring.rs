@@ -87,5 +87,6 @@ fn only_holder_is_unregistered_once_its_records_are_given_up() {
     done(&cluster, &["cluster", "elect", "--unclean", "-t", "orders"]);
     done(&cluster, &["cluster", "unregister", "4"]);
     cluster.in_sync(&THREE);
+    cluster.acknowledge_losses(&THREE);
     cluster.healthy(&THREE);
 }

@@ -1,6 +1,7 @@
 //! Brokers report their settings one after the other, and start again with fewer.
 
 use quipu_base::config::BrokerConfig;
+use quipu_base::config::remote::DELETE_DELAY;
 use quipu_protocol::time::Timestamp;
 
 use super::*;
