@@ -86,10 +86,14 @@ pub trait Disk: Clone + Send + Sync + 'static {
     ///
     /// A failure is never a shortage. NFS and thin volumes report a lack of space only here, and
     /// Linux then marks the unwritten pages as clean, so a second sync would succeed without them.
+    /// [`DiskErrorKind::NotFound`] says that a directory was gone, and that nothing else has failed.
     fn sync(&self, files: &[Self::File], dirs: &[&str]) -> DiskResult<()> {
-        let synced = self.sync_on_device(files, dirs);
-
-        synced.map_err(|error| DiskError { kind: DiskErrorKind::Io, ..error })
+        match self.sync_on_device(files, dirs) {
+            Err(error) if error.is_shortage() => {
+                Err(DiskError { kind: DiskErrorKind::Io, ..error })
+            }
+            synced => synced,
+        }
     }
     /// Implements [`Disk::sync`], with the error as the device reports it.
     fn sync_on_device(&self, files: &[Self::File], dirs: &[&str]) -> DiskResult<()>;

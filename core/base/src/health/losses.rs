@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::health::problem::NamedPartition;
 use crate::text::counted;
 
 /// The config of a broker that acknowledges its losses. Its value is [`Losses::newest`], and it is
@@ -28,7 +27,7 @@ pub struct Losses {
     /// The number of partitions with losses.
     pub partition_count: u64,
     /// The first of them, in order.
-    pub partitions: Vec<NamedPartition>,
+    pub partitions: Vec<(String, i32)>,
     /// The descriptions of the first losses, each with its topic if it concerns only one.
     pub descriptions: Vec<(Option<String>, String)>,
 }

@@ -340,8 +340,8 @@ impl Remote {
         let restore_point = image.restore_point(head);
         if restore_point.is_none() && image.remote().store.restore_point().is_some() {
             step.warn(format!(
-                "no broker sets {UPLOAD_INTERVAL} any more, so the copies for a restore end, and are \
-                 deleted after {DELETE_DELAY}"
+                "{UPLOAD_INTERVAL} has switched the copies for a restore off, so they are deleted \
+                 after {DELETE_DELAY}"
             ));
         }
 

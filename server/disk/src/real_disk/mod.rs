@@ -95,7 +95,9 @@ impl RealFile {
 
     /// Makes the contents and the length of the file durable.
     fn sync(&self) -> DiskResult<()> {
-        self.0.syncs.run(|| platform::sync_data(&self.0.file).map_err(|e| self.failed("sync", e)))
+        let failed = |e| DiskError { kind: DiskErrorKind::Io, ..self.failed("sync", e) };
+
+        self.0.syncs.run(|| platform::sync_data(&self.0.file).map_err(failed))
     }
 }
 
@@ -166,10 +168,13 @@ impl Disk for RealDisk {
         let dirs = dirs.iter().map(|dir| Target::Directory(self.at(dir)));
         // Files first: on ext4, the commit that a file's sync causes also contains the entries of
         // the directories.
-        if let Err(error) = self.pool.sync_all(files.chain(dirs)) {
-            self.failed_sync.get_or_init(|| error);
+        let synced = self.pool.sync_all(files.chain(dirs));
+
+        // The cleaner may find that a lane has just removed the directory of its log.
+        if let Some(error) = synced.as_ref().err().filter(|it| it.kind != DiskErrorKind::NotFound) {
+            self.failed_sync.get_or_init(|| error.clone());
         }
-        self.failed_sync.get().cloned().map_or(Ok(()), Err)
+        self.failed_sync.get().cloned().map_or(synced, Err)
     }
 
     fn create_dir(&self, path: &str) -> DiskResult<()> {

@@ -12,7 +12,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quipu_storage::disk::DiskResult;
+use quipu_storage::disk::{DiskError, DiskErrorKind, DiskResult};
 
 use super::{RealFile, sync_directory};
 
@@ -71,7 +71,7 @@ struct Round {
 
 struct Left {
     missing: usize,
-    /// The first failure among the syncs that are done.
+    /// The first failure among the syncs that are done. A missing directory hides no other one.
     answer: DiskResult<()>,
 }
 
@@ -199,7 +199,8 @@ impl Job {
     fn run(self) {
         let answer = self.target.sync();
         let mut left = locked(&self.round.left);
-        if left.answer.is_ok() {
+        let is_harmless = |error: &DiskError| error.kind == DiskErrorKind::NotFound;
+        if answer.is_err() && left.answer.as_ref().err().is_none_or(is_harmless) {
             left.answer = answer;
         }
 

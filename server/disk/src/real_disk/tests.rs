@@ -94,7 +94,7 @@ fn directory_is_listed_in_order_with_lengths() {
 
 #[test]
 fn many_files_and_directories_are_synced_together() {
-    let (_scratch, disk) = disk();
+    let (scratch, disk) = disk();
     disk.create_dir("t").unwrap();
     for count in [0, 1, 2, 16, 40] {
         let files: Vec<_> = (0..count).map(|n| disk.create(&format!("f{n}")).unwrap()).collect();
@@ -108,7 +108,8 @@ fn many_files_and_directories_are_synced_together() {
         for at in 0..=count {
             let mut files = files.clone();
             files.insert(at, unsyncable());
-            let error = disk.sync(&files, &["t"]).unwrap_err();
+            let unfailed = RealDisk::new(scratch.path().to_path_buf(), 64);
+            let error = unfailed.sync(&files, &["missing", "t"]).unwrap_err();
             assert!(error.message.starts_with("cannot sync /dev/null"), "{at} of {count}: {error}");
         }
         let error = disk.sync(&files, &["", "missing", "t"]).unwrap_err();
@@ -167,7 +168,7 @@ fn full_disk_and_missing_descriptors_are_separate_errors() {
 }
 
 #[test]
-fn failed_sync_of_one_file_fails_the_round() {
+fn failed_sync_of_one_file_fails_the_round_and_all_later_ones() {
     let (_scratch, disk) = disk();
     // A pipe cannot be synced: EINVAL.
     let (reader, _writer) = std::io::pipe().unwrap();
@@ -177,11 +178,13 @@ fn failed_sync_of_one_file_fails_the_round() {
         path: PathBuf::from("pipe"),
     }));
     let good = disk.create("good").unwrap();
+    assert!(disk.sync(&[], &["nowhere", ""]).unwrap_err().message.contains("nowhere"));
+    disk.sync(&[good.clone(), good.clone()], &[""]).unwrap();
+
     let error = disk.sync(&[good.clone(), pipe, good.clone()], &[""]).unwrap_err();
     assert_eq!(error.kind, DiskErrorKind::Io);
     assert!(error.message.contains("cannot sync pipe"), "{error}");
-    assert!(disk.sync(&[], &["nowhere", ""]).unwrap_err().message.contains("nowhere"));
-    disk.sync(&[good.clone(), good], &[""]).unwrap();
+    assert_eq!(disk.sync(&[good], &[""]), Err(error));
 }
 
 #[test]
