@@ -205,14 +205,19 @@ impl ProducerTable {
         }
     }
 
+    /// Notes that a producer may have been active until this time.
+    pub fn touch(&mut self, id: ProducerId, at: Timestamp) {
+        if let Some(producer) = self.producers.get_mut(&id) {
+            producer.touched = producer.touched.max(at);
+        }
+    }
+
     /// Notes a marker that was appended at `offset`. It ends the open transaction of its producer,
     /// if there is one.
     pub fn end_transaction(&mut self, marker: &Marker, offset: Offset, at: Timestamp) {
         let Marker { producer_id, producer_epoch, coordinator_epoch, .. } = *marker;
         self.transactions.end(producer_id, Ended { offset, producer_epoch, coordinator_epoch, at });
-        if let Some(producer) = self.producers.get_mut(&producer_id) {
-            producer.touched = producer.touched.max(at);
-        }
+        self.touch(producer_id, at);
     }
 
     /// Returns the transactions.

@@ -135,6 +135,7 @@ fn replay<D: Disk>(
             reader.scanner_at(&state, &view, next, 0)?
         };
         scanner.read_ahead(CHUNK_BYTES);
+        let written_at = shared.disk.written_at(&view.path(FileKind::Log)).unwrap_or(now).min(now);
 
         while let Some(step) = scanner.peek().map_err(|s| read_error(&view, next, s))? {
             let header = step.header;
@@ -147,6 +148,9 @@ fn replay<D: Disk>(
                 Ok(batch) if header.has_producer() => {
                     replayed.first.get_or_insert(header.base_offset);
                     note(table, &batch, now);
+
+                    // By an old timestamp, the producer would expire at once, and its retry be appended again.
+                    table.touch(header.producer_id, written_at);
                 }
                 Ok(_) => {}
                 // Without its marker, a transaction would stay open.
