@@ -107,6 +107,7 @@ impl SimDisk {
             syncs_left: None,
             fail_at: None,
             fail_sync: false,
+            fail_early_sync: false,
             is_unsynced: false,
             last_found: 0,
             keeps_power: false,
@@ -181,6 +182,20 @@ impl SimDisk {
         self.lock().fail_sync = true;
     }
 
+    /// Fails the next sync in [`SimDisk::run_early_sync`].
+    pub(crate) fn fail_next_early_sync(&self) {
+        self.lock().fail_early_sync = true;
+    }
+
+    /// Runs the syncs that no round waits for.
+    pub(crate) fn run_early_sync(&self, run: impl FnOnce()) {
+        let mut world = self.lock();
+        world.fail_sync |= std::mem::take(&mut world.fail_early_sync);
+        drop(world);
+
+        run();
+    }
+
     /// Limits the total size of all files to this many bytes; `None` removes the limit.
     pub fn set_room(&self, bytes: Option<u64>) {
         let mut world = self.lock();
@@ -200,6 +215,7 @@ impl SimDisk {
             (None, None, None, false);
         (world.betray_at, world.fail_reads, world.refuses_opens) = (None, 0, false);
         world.trouble = None;
+        world.fail_early_sync = false;
     }
 
     /// Halves the memory of its files. It must not lose power afterwards.

@@ -31,6 +31,7 @@ pub(super) struct DiskState {
     pub(super) syncs_left: Option<u64>,
     pub(super) fail_at: Option<u64>,
     pub(super) fail_sync: bool,
+    pub(super) fail_early_sync: bool,
     pub(super) is_unsynced: bool,
     /// The position at which the last search of a claim has ended.
     pub(super) last_found: usize,
@@ -107,6 +108,7 @@ impl DiskState {
         self.life += 1;
         self.syncs_left = None;
         (self.down, self.crash_at, self.fail_at, self.fail_sync) = (false, None, None, false);
+        self.fail_early_sync = false;
         self.failed_reads = 0;
     }
 

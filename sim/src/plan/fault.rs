@@ -51,7 +51,13 @@ pub enum Fault {
     /// A broker's process is paused.
     Pause { server: usize, ms: u64 },
     /// The next sync of a broker's disk fails.
-    FailSync { server: usize, down_ms: u64 },
+    FailSync {
+        server: usize,
+        down_ms: u64,
+        /// Whether it is the next sync beside a lane, for which no round waits.
+        #[serde(default)]
+        is_early: bool,
+    },
     /// A disk operation fails, after `operations` more.
     FailWrite { server: usize, operations: u64, down_ms: u64 },
     /// A disk has room for only `room` more bytes.

@@ -11,7 +11,7 @@ pub(crate) fn describe(fault: &Fault) -> String {
         Fault::Kill { server, down_ms }
         | Fault::PowerLoss { server, down_ms }
         | Fault::Stop { server, down_ms }
-        | Fault::FailSync { server, down_ms }
+        | Fault::FailSync { server, down_ms, .. }
         | Fault::FailWrite { server, down_ms, .. }
         | Fault::Wipe { server, down_ms } => {
             format!("broker {}: {name}, and {down_ms} ms until its restart", id(server))

@@ -41,7 +41,7 @@ impl Nodes {
                 fails(stage, server, (power, down_ms));
                 stage.machines[server].disk.crash_after(operations);
             }
-            Fault::FailSync { server, down_ms } => {
+            Fault::FailSync { server, down_ms, .. } => {
                 fails(stage, server, (true, down_ms));
                 stage.machines[server].disk.fail_next_sync();
             }

@@ -175,9 +175,11 @@ impl World {
             Fault::Pause { server, ms } => {
                 self.servers[server].paused_until = self.queue.now() + ms * 1000;
             }
-            Fault::FailSync { server, down_ms } => {
+            Fault::FailSync { server, down_ms, is_early } => {
+                let disk = &self.servers[server].disk;
                 self.crashes[server] = Some((true, down_ms));
-                self.servers[server].disk.fail_next_sync();
+
+                if is_early { disk.fail_next_early_sync() } else { disk.fail_next_sync() }
             }
             Fault::FailWrite { server, operations, down_ms } => {
                 self.crashes[server] = Some((true, down_ms));

@@ -106,9 +106,9 @@ impl Lane {
     }
 
     /// Ends the early sync if it is time, and begins the next one if that is due.
-    pub(super) fn continue_early_sync(&mut self, ends: bool) {
+    pub(super) fn continue_early_sync(&mut self, disk: &SimDisk, ends: bool) {
         if let Some(early) = self.early.take_if(|_| ends) {
-            early.run();
+            disk.run_early_sync(|| early.run());
         }
         self.early = self.store.early_sync().or(self.early.take());
     }

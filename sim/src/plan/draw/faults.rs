@@ -114,7 +114,7 @@ pub(super) fn draw_fault(rng: &mut Rng, kind: u64, users: usize, times: u64) -> 
         }
         4 => Fault::Stop { server, down_ms },
         5 => Fault::Pause { server, ms: ms * 2 },
-        6 => Fault::FailSync { server, down_ms },
+        6 => Fault::FailSync { server, down_ms, is_early: operations.is_multiple_of(3) },
         7 => Fault::FailWrite { server, operations, down_ms },
         8 => {
             let most = if rng.percent(50) { 1_000 } else { 20_000 };

@@ -75,7 +75,7 @@ impl Server {
                 let written = self.disk.written_bytes();
                 self.disk.set_clock(self.clock.at(now).wall);
                 lane.write_ahead(appends);
-                lane.continue_early_sync(self.overlap_rng.percent(50));
+                lane.continue_early_sync(&self.disk, self.overlap_rng.percent(50));
                 lane.timing.last_begin = now;
 
                 if let Some(costs) = &self.costs {
@@ -197,7 +197,7 @@ impl Server {
         });
 
         // An early sync may end before the next round, or any time later.
-        lane.continue_early_sync(self.overlap_rng.percent(50));
+        lane.continue_early_sync(&self.disk, self.overlap_rng.percent(50));
 
         if cost_us > 0 {
             lane.finished = Some(result);
