@@ -260,7 +260,7 @@ async fn run_until_stopped(
             broker = plan.config.node_id.0,
             address = %at,
             "listening for other brokers at {at}; clients are answered once the voters ({}) have \
-             elected a controller",
+             elected a controller, which in a new cluster needs all of them",
             voters.join(", ")
         );
 

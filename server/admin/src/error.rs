@@ -90,9 +90,9 @@ pub enum AdminError {
     /// A broker seems to run, but holds its requests back.
     #[error(
         "{address} accepts connections, but has not answered in time. A broker does that while it \
-         waits for the metadata quorum, which needs a majority of the voters: start those that \
-         are down. If all run, their logs say what they wait for. It may also be reading its logs, \
-         or be overloaded; its own log says which"
+         waits for the metadata quorum, which needs a majority of the voters, and all of them in \
+         a new cluster: start those that are down. If all run, their logs say what they wait for. \
+         It may also be reading its logs, or be overloaded; its own log says which"
     )]
     NotServing {
         /// The address of the broker.
