@@ -156,7 +156,7 @@ impl RestoreArgs {
         let bucket = self.source.open()?;
         let options = self.options()?;
         let write = |restore: Restore<'_>, target: &mut dyn Target| {
-            let mut progress = Progress::new(restore.bytes());
+            let mut progress = Progress::new("downloading", restore.bytes());
             restore.write(target, &mut |bytes| progress.advance(bytes))
         };
 

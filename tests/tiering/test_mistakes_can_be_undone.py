@@ -2,13 +2,25 @@
 
 import json
 import re
+import subprocess
 
 import pytest
-from cluster import COMPACTED, COPIES, TIERED, now_ms, until, value
+from cluster import BINARY, COMPACTED, COPIES, TIERED, now_ms, until, value
 from confluent_kafka import TopicPartition
 from launcher import PATIENCE_S
 from mock_s3 import error, no_fault
-from restores import LACKING, copied, copy_topic_as_printed, dry_run, moment, restore, restore_directory, undelete, wait_for_copy
+from restores import (
+    LACKING,
+    copied,
+    copy_topic_as_printed,
+    dry_run,
+    moment,
+    restore,
+    restore_directory,
+    source,
+    undelete,
+    wait_for_copy,
+)
 
 DELAY = "quipu.remote.delete.delay.ms"
 
@@ -97,6 +109,53 @@ def test_a_name_that_several_topics_have_had_needs_an_id(bucket, clusters, clust
     assert cluster.numbers("orders") == list(range(50))
 
 
+def test_a_deletion_that_the_bucket_lacks_brings_no_earlier_topic_back(mock, clusters):
+    cluster = rarely_copied("s3://quipu/p", clusters, *mock.settings())
+    cluster.quipu("topic", "delete", "orders")
+    for topic in ("orders", "other"):
+        cluster.create(topic, [])
+    wait_for_copy(cluster, other=0)
+    cluster.fill("orders", range(40))
+
+    mock.before = lambda request: error(403, "AccessDenied") if request.kind == "PUT" else None
+    for topic in ("orders", "other"):
+        cluster.quipu("topic", "delete", topic)
+    early = undelete(cluster, "orders", "orders", "--timeout=2")
+    assert early.returncode == 1 and "has not reached the bucket yet" in early.stderr
+
+    # Both topics have the same last manifest, and the command waits only for the ends of one.
+    mock.before = no_fault
+    assert undelete(cluster, "other", "other", f"--timeout={2 * PATIENCE_S}").returncode == 0
+    until(lambda: "with at least 40 offsets" in undelete(cluster, "orders", "orders").stderr)
+
+
+def test_an_interrupted_undelete_says_that_its_topic_is_unfinished(mock, clusters):
+    cluster = rarely_copied("s3://quipu/p", clusters, *mock.settings())
+    cluster.fill("orders", range(5))
+    cluster.quipu("topic", "delete", "orders")
+
+    def interrupt_the_copy(request):
+        if request.kind == "GET" and "/ends/" in request.key and "again" in cluster.quipu("topic", "list"):
+            command.terminate()
+            return mock.hang()
+        return None
+
+    mock.before = interrupt_the_copy
+    words = [BINARY, "undelete", "orders", "--as=again", *source(cluster), "-b", cluster.address]
+    command = subprocess.Popen(words, stderr=subprocess.PIPE, text=True)
+
+    assert "interrupted. The topic again is unfinished" in command.communicate(timeout=PATIENCE_S)[1]
+    assert command.returncode == 1 and "again is unfinished" in undelete(cluster, "orders", "again").stderr
+
+
+def test_undelete_checks_the_right_to_alter_configs_first(bucket, clusters):
+    authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    cluster = clusters(1, bucket.url, authorizer, "allow.everyone.if.no.acl.found=true").start()
+    cluster.quipu("acl", "add", "--allow", "ANONYMOUS", "--operation", "Create", "--operation", "Write", "--topic", "again")
+
+    until(lambda: re.search("nothing was restored: .*AlterConfigs", undelete(cluster, "orders", "again").stderr))
+
+
 def test_the_end_of_a_deleted_log_outlasts_an_outage_and_a_crash(mock, clusters):
     cluster = rarely_copied("s3://quipu/p", clusters, *mock.settings())
     cluster.fill("orders", range(40))
@@ -112,6 +171,7 @@ def test_the_end_of_a_deleted_log_outlasts_an_outage_and_a_crash(mock, clusters)
     mock.before = no_fault
     assert undelete(cluster.start(), "orders", "orders", f"--timeout={PATIENCE_S}").returncode == 0
     assert cluster.numbers("orders") == list(range(40))
+    assert (cluster.home / "1.log").read_text().count("writes nothing to the remote storage") == 1
 
 
 def test_a_follower_uploads_the_end_if_the_leader_is_lost(mock, clusters):

@@ -173,6 +173,8 @@ struct Manifests {
     /// Whether this run has begun after a crash, and its cluster has stored no manifest since. It may
     /// then run on a snapshot, beside its original.
     may_be_clone: bool,
+    /// Whether the wait for such an original has been logged.
+    has_logged_wait: bool,
     /// The token of the take-over under way, and the signs of life that it has seen.
     watch: (u64, OwnerWatch),
 }

@@ -258,6 +258,11 @@ pub enum CommandError {
     OwnerIsAlive,
     #[error("the topic {topic} exists; choose another name")]
     NameTaken { topic: String },
+    #[error(
+        "the topic {topic} is unfinished: an earlier run of this command was filling it. Unless that \
+         still runs, delete the topic, and run this command again"
+    )]
+    UnfinishedImport { topic: String },
     #[error("a record could not be written: {cause}")]
     NotImported { cause: quipu_client::Failure },
     #[error("cannot start threads: {0}")]

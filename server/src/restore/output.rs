@@ -28,8 +28,8 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(total: u64) -> Progress {
-        eprintln!("downloading {}", size(total as i64));
+    pub(super) fn new(activity: &str, total: u64) -> Progress {
+        eprintln!("{activity} {}", size(total as i64));
 
         let begun = Instant::now();
         Progress { total, done: 0, begun, shown: begun }

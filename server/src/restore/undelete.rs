@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use quipu_admin::moment;
-use quipu_base::text::counted;
+use quipu_base::text::{counted, duration};
 use quipu_base::topic_names::is_internal;
 use quipu_cli::error::CommandError;
 use quipu_cli::signals;
@@ -14,16 +14,19 @@ use quipu_cli::topic_import::{Import, ImportFlags, ImportedTopic};
 use quipu_protocol::ids::TopicId;
 use quipu_remote::restore::RestoreOptions;
 use quipu_remote::restore::error::RestoreError;
-use quipu_remote::restore::report::RestoreReport;
-use quipu_remote::restore::undelete::DeletedTopic;
+use quipu_remote::restore::report::{RestoreReport, RestoredPartition};
+use quipu_remote::restore::undelete::{DeletedTopic, newest_id};
 
 use super::output::{self, Progress, say};
 use super::source::{SourceError, SourceFlags, topic_id};
 use super::{INCOMPLETE, PAUSE};
 use crate::remote_storage::Bucket;
 
-/// How long a deletion may take to reach the store.
-const DELETION_TAKES: Duration = Duration::from_secs(5);
+/// How long the first manifest with a new topic may take to reach the store.
+const MANIFEST_TAKES: Duration = Duration::from_secs(5);
+/// How long a deletion may take to reach the store. After a crash, a cluster writes nothing for up to a
+/// minute.
+const DELETION_TAKES: Duration = Duration::from_secs(90);
 
 /// Flags of `quipu undelete`.
 #[derive(Args, Debug)]
@@ -65,8 +68,43 @@ enum Failure {
     Store(#[from] RestoreError),
     #[error("nothing was restored: {0}")]
     Cluster(#[from] CommandError),
-    #[error("{why}. The topic {name} is unfinished: delete it, and run this command again")]
+    #[error(
+        "nothing was restored: the deletion of the topic {name} ({id}) has not reached the bucket \
+         yet. Try again later; `quipu cluster health` says if the bucket fails. If you mean an earlier \
+         topic of that name, give its --topic-id, which `quipu restore --dry-run --topic {name}` lists"
+    )]
+    DeletionNotStored { name: String, id: TopicId },
+    #[error(
+        "{}. The topic {name} is unfinished: delete it, and run this command again",
+        .why.trim_end_matches('.')
+    )]
     Unfinished { name: String, why: String },
+}
+
+/// The pauses between looks at a store that is about to change.
+struct Wait {
+    begun: Instant,
+    pauses: u32,
+}
+
+impl Wait {
+    fn begin() -> Wait {
+        Wait { begun: Instant::now(), pauses: 0 }
+    }
+
+    /// Sleeps, unless the wait has lasted for `patience`. Returns whether it did. The first pause says
+    /// what is awaited.
+    fn pause(&mut self, patience: Duration, awaited: &str) -> bool {
+        let Some(left) = patience.checked_sub(self.begun.elapsed()) else { return false };
+        if self.pauses == 0 {
+            let patience_ms = i64::try_from(patience.as_millis()).unwrap_or(i64::MAX);
+            eprintln!("waiting up to {} for {awaited}", duration(patience_ms));
+        }
+
+        self.pauses += 1;
+        std::thread::sleep((PAUSE * self.pauses).min(left));
+        true
+    }
 }
 
 impl UndeleteArgs {
@@ -91,21 +129,27 @@ impl UndeleteArgs {
 
         let bucket = self.source.open()?;
         let mut import = Import::prepare(&self.cluster, &self.name)?;
+        self.await_deletion(&bucket, &import)?;
         let deleted = self.find(&bucket)?;
 
-        let mut progress = Progress::new(2 * deleted.bytes());
+        let mut progress = Progress::new("checking", deleted.bytes());
         let checked = deleted.check(&mut |bytes| progress.advance(bytes))?;
+        drop(progress);
+
+        let unfinished = |why: String| Failure::Unfinished { name: self.name.clone(), why };
+        let interrupted = unfinished("the command was interrupted".to_owned());
+        import.end_on_signal(format!("error: {}", printable(&interrupted.to_string())))?;
         import.create(ImportedTopic {
             partitions: deleted.partitions,
             replication_factor: deleted.replication_factor,
             configs: deleted.configs.clone(),
         })?;
 
+        let mut progress = Progress::new("copying", deleted.bytes());
         let mut advance = |bytes| progress.advance(bytes);
         let read = checked.read(&mut advance, |partition, records| import.send(partition, records));
         drop(progress);
 
-        let unfinished = |why| Failure::Unfinished { name: self.name.clone(), why };
         let written = import.flush().map_err(|why| unfinished(why.to_string()))?;
         let report = read.map_err(|why| unfinished(why.to_string()))?;
         import.finish().map_err(|why| unfinished(why.to_string()))?;
@@ -114,10 +158,27 @@ impl UndeleteArgs {
         Ok(report)
     }
 
-    /// Finds the topic. If it was only just deleted, waits for the brokers to upload that and its end.
+    /// Waits while the newest manifest has a topic of the name that the cluster has deleted. Until then,
+    /// the store would offer only the earlier topics of that name.
+    fn await_deletion(&self, bucket: &Bucket, import: &Import) -> Result<(), Failure> {
+        let patience = self.cluster.own_timeout().unwrap_or(DELETION_TAKES);
+        let mut wait = Wait::begin();
+
+        while let Some(id) = newest_id(bucket, &self.topic)?
+            && self.topic_id.is_none_or(|meant| meant == id)
+            && import.id_of(&self.topic)? != Some(id)
+        {
+            if !wait.pause(patience, "the deletion to reach the bucket") {
+                return Err(Failure::DeletionNotStored { name: self.topic.clone(), id });
+            }
+        }
+        Ok(())
+    }
+
+    /// Finds the topic. If it was only just deleted, waits for the brokers to upload its end.
     fn find<'a>(&self, bucket: &'a Bucket) -> Result<DeletedTopic<'a>, RestoreError> {
-        let begun = Instant::now();
-        let mut pause = PAUSE;
+        let timeout = self.cluster.timeout();
+        let mut wait = Wait::begin();
 
         loop {
             let options = RestoreOptions {
@@ -126,15 +187,19 @@ impl UndeleteArgs {
                 ..RestoreOptions::default()
             };
             let found = DeletedTopic::find(bucket, &self.topic, &options);
-            let patience = match &found {
-                Ok(topic) if !topic.has_all_ends() => self.cluster.timeout(),
-                Err(RestoreError::NoDeletedTopic(_)) => self.cluster.timeout().min(DELETION_TAKES),
-                _ => return found,
+            let has_paused = match &found {
+                Ok(topic) if !topic.has_all_ends() => {
+                    wait.pause(timeout, "the ends of the partitions to reach the bucket")
+                }
+                Err(RestoreError::NoDeletedTopic(_)) => {
+                    wait.pause(timeout.min(MANIFEST_TAKES), "a deleted topic of that name")
+                }
+                _ => false,
             };
 
-            let Some(left) = patience.checked_sub(begun.elapsed()) else { return found };
-            std::thread::sleep(pause.min(left));
-            pause += PAUSE;
+            if !has_paused {
+                return found;
+            }
         }
     }
 
@@ -156,6 +221,17 @@ impl UndeleteArgs {
             say("warning: some records are older than the topic's retention.ms, and will expire");
         }
         output::print_lacks(report);
+
+        let may_be_unused = |it: &RestoredPartition| {
+            it.reaches_deletion == Some(false)
+                && it.offsets.as_ref().is_none_or(|all| all.end.0 == 0)
+        };
+        if report.partitions.iter().any(may_be_unused) {
+            say(
+                "a partition that never had a record counts as lacking too, if its brokers stopped \
+                 right after the deletion",
+            );
+        }
         output::print_losses(report, false);
     }
 }

@@ -12,6 +12,7 @@
 //! and they tell a clone that it is one.
 
 use quipu_base::config::remote::{DELETE_DELAY, UPLOAD_INTERVAL, late_after_ms};
+use quipu_base::text::duration;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::remote::catalog::RemoteRecord;
@@ -117,6 +118,17 @@ impl Manifests {
         &mut self.watch.1
     }
 
+    /// Logs once that a broker which may be a clone waits before its first look.
+    fn log_wait(&mut self, metadata: &Metadata, step: &mut StepContext) {
+        if self.may_be_clone && !std::mem::replace(&mut self.has_logged_wait, true) {
+            step.info(format!(
+                "after a crash, this broker writes nothing to the remote storage for up to {}: it \
+                 could be a snapshot of a broker that still runs",
+                duration(CLONE_RENEWALS * metadata.config().remote.renewal_ms())
+            ));
+        }
+    }
+
     fn end_attempt(&mut self, now: Instant) {
         self.stage = Stage::Idle;
         self.attempt = self.attempt.take().map(|attempt| attempt.start..now);
@@ -164,6 +176,9 @@ impl Remote {
             && store.stored.is_some()
             && !self.manifests.has_looked(metadata);
         let look = needs_look.then(|| self.manifests.next_attempt(metadata, true));
+        if needs_look {
+            self.manifests.log_wait(metadata, step);
+        }
 
         let mut due = turn.into_iter().chain(look).min()?;
         if needs_look && self.manifests.may_be_clone {

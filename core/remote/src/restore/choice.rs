@@ -227,7 +227,7 @@ impl Manifests<'_> {
         let mut earliest = newest.id;
         for name in &options.topics {
             let mut all = found.remove(name).unwrap_or_default();
-            all.extend(newest.image.topic(name).map(|it| Namesake::of(newest, it, false)));
+            all.extend(newest.image.topic(name).map(|it| Namesake::of(newest, it, None)));
 
             let meant = namesakes::meant(name, all, options)?;
             earliest = meant.map_or(earliest, |it| it.manifest.min(earliest));
@@ -258,7 +258,10 @@ impl Manifests<'_> {
                 if newest.image.topic_by_id(topic.id).is_none()
                     && known.iter().all(|it| it.id != topic.id)
                 {
-                    known.push(Namesake::of(&manifest, topic, true));
+                    let generation = manifest.id.generation;
+                    let notes = manifests::end_notes(self.store, self.owner, generation, topic.id)?;
+
+                    known.push(Namesake::of(&manifest, topic, Some(&notes)));
                     is_needed = true;
                 }
             }

@@ -30,9 +30,9 @@ pub enum RestoreError {
     NoSuchTopic(String),
     /// No manifest has a topic of this name that was deleted.
     #[error(
-        "no manifest has a topic {} that was deleted since. Manifests stay for \
-         quipu.remote.delete.delay.ms, and a deletion reaches the store within a third of the upload \
-         interval",
+        "no manifest has a topic {} that was deleted since. Check the name. Manifests stay for \
+         quipu.remote.delete.delay.ms. The creation and the deletion of a topic each take about a second \
+         to reach the store, and up to a minute after a crash",
         quoted(.0)
     )]
     NoDeletedTopic(String),

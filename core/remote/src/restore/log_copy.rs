@@ -26,7 +26,7 @@ use crate::restore::target::Target;
 
 /// The most segments that are downloaded together, and the bytes after which no further one is.
 const SEGMENTS_AT_ONCE: usize = 32;
-const BYTES_AT_ONCE: u64 = 128 << 20;
+pub(super) const BYTES_AT_ONCE: u64 = 128 << 20;
 /// The most lowered offsets in one batch.
 const CORRECTIONS_A_BATCH: usize = 1_000;
 
@@ -175,7 +175,7 @@ impl<'a> LogCopy<'a> {
         let mut bytes = 0;
 
         let needed = segments.take_while(|segment| {
-            let has_room = bytes < BYTES_AT_ONCE;
+            let has_room = bytes < source.bytes_at_once;
             bytes += u64::from(segment.bytes);
             has_room && segment.id.base.max(next) < self.writer.offsets.end
         });

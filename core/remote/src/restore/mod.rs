@@ -43,7 +43,7 @@ use crate::restore::choice::Choice;
 use crate::restore::cuts::Cut;
 use crate::restore::error::RestoreError;
 use crate::restore::journal::{Entry, Journal, Notes, Plan};
-use crate::restore::log_copy::{Ends, LogCopy, NO_OBJECT};
+use crate::restore::log_copy::{BYTES_AT_ONCE, Ends, LogCopy, NO_OBJECT};
 use crate::restore::log_writer::LogWriter;
 use crate::restore::report::{LostRange, RestoreReport, RestoredPartition};
 use crate::restore::source::Source;
@@ -107,6 +107,7 @@ impl<'a> Restore<'a> {
             lacks: adopted.lacks,
             is_newest: choice.is_newest,
             later: None,
+            bytes_at_once: BYTES_AT_ONCE,
         };
         let cuts;
         (cuts, report.partial_transactions) =
@@ -160,7 +161,16 @@ impl<'a> Restore<'a> {
             MetadataImage::decode(&image).map_err(|why| RestoreError::Disk(why.to_string()))?;
         let config = image.restored_config();
         let manifest = ReadManifest { id, head, image };
-        let source = Source { store, owner, manifest, config, lacks, is_newest, later: None };
+        let source = Source {
+            store,
+            owner,
+            manifest,
+            config,
+            lacks,
+            is_newest,
+            later: None,
+            bytes_at_once: BYTES_AT_ONCE,
+        };
 
         let logs = found.into_iter().map(|found| (found.log, found)).collect();
         let begun = Some(Begun { notes: journal.notes, logs });

@@ -1,11 +1,13 @@
 //! The topics that have had one name. A producer may create a deleted topic again at once, so a restore
 //! never guesses which one is meant.
 
+use std::collections::BTreeMap;
+
 use quipu_base::text::{counted, duration};
 use quipu_metadata::cluster::image::Topic;
-use quipu_protocol::ids::{LogId, TopicId};
+use quipu_protocol::ids::{LogId, Offset, TopicId};
 use quipu_protocol::time::Timestamp;
-use quipu_storage::remote::keys::ManifestId;
+use quipu_storage::remote::keys::{EndId, ManifestId};
 
 use crate::inventory::manifests::ReadManifest;
 use crate::restore::error::RestoreError;
@@ -20,14 +22,28 @@ pub(super) struct Namesake {
 }
 
 impl Namesake {
-    pub(super) fn of(manifest: &ReadManifest, topic: &Topic, is_deleted: bool) -> Namesake {
-        let logs = manifest.image.remote().logs().range(LogId::all_of(topic.id));
+    /// A deleted topic has `end_notes`, for the records that were uploaded after that manifest.
+    pub(super) fn of(
+        manifest: &ReadManifest,
+        topic: &Topic,
+        end_notes: Option<&BTreeMap<LogId, Vec<EndId>>>,
+    ) -> Namesake {
+        let offsets_of = |partition| {
+            let log = LogId { topic: topic.id, partition };
+            let copy = manifest.image.remote().log(log);
+            let copied = copy.map_or(Offset(0)..Offset(0), |copy| copy.start..copy.end);
+            let noted = end_notes.and_then(|notes| notes.get(&log)?.iter().max());
+
+            noted.map_or(copied.end, |id| id.end.max(copied.end)) - copied.start
+        };
 
         Namesake {
             id: topic.id,
             manifest: manifest.id,
-            deleted_after: is_deleted.then_some(manifest.head.written_at),
-            offsets: logs.fold(0, |sum, (_, log)| sum.saturating_add(log.end - log.start)),
+            deleted_after: end_notes.is_some().then_some(manifest.head.written_at),
+            offsets: (0..topic.partitions.len() as i32)
+                .map(offsets_of)
+                .fold(0, i64::saturating_add),
         }
     }
 

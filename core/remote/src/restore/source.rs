@@ -34,6 +34,8 @@ pub(super) struct Source<'a> {
     pub(super) is_newest: bool,
     /// The catalog of the newest manifest, once an object was missing.
     pub(super) later: Option<RemoteCatalog>,
+    /// The bytes after which no further segment joins a download.
+    pub(super) bytes_at_once: u64,
 }
 
 /// What has taken the place of a segment.

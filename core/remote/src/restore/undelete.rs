@@ -10,15 +10,18 @@ use quipu_protocol::ids::{LogId, Offset, ProducerId, TopicId};
 use quipu_protocol::record::control::{Marker, Outcome};
 use quipu_protocol::record::{Batch, Record, Records};
 use quipu_storage::ops::StoreOp;
+use quipu_storage::remote::owner;
 use quipu_storage::remote::store::ObjectStore;
 
 use crate::restore::error::RestoreError;
 use crate::restore::report::RestoreReport;
 use crate::restore::target::Target;
-use crate::restore::{Restore, RestoreOptions};
+use crate::restore::{Restore, RestoreOptions, choice};
 
 /// The most bytes to which one batch may unpack.
 const UNPACKED_BYTES: usize = 1 << 30;
+/// The bytes after which no further segment joins a download. The command may run beside a broker.
+const BYTES_AT_ONCE: u64 = 8 << 20;
 
 /// A topic as it was at its deletion.
 pub struct DeletedTopic<'a> {
@@ -53,6 +56,17 @@ struct Transactions {
 /// A target that hands the batches of all logs to a function.
 struct Batches<F>(F);
 
+/// Returns the id of the topic that has this name in the newest manifest.
+///
+/// # Errors
+/// No cluster has used the store, or the store has failed.
+pub fn newest_id(store: &dyn ObjectStore, name: &str) -> Result<Option<TopicId>, RestoreError> {
+    let owner = owner::current(store)?.ok_or(RestoreError::NoCluster)?;
+    let Some(newest) = choice::newest(store, owner)? else { return Ok(None) };
+
+    Ok(newest.image.topic(name).map(|topic| topic.id))
+}
+
 impl<'a> DeletedTopic<'a> {
     /// Finds the deleted topic of this name. Of the options, only the topic's id and the time count.
     ///
@@ -70,7 +84,9 @@ impl<'a> DeletedTopic<'a> {
             now: options.now,
             ..RestoreOptions::default()
         };
-        let restore = Restore::plan(store, options)?;
+        let mut restore = Restore::plan(store, options)?;
+        restore.source.bytes_at_once = BYTES_AT_ONCE;
+
         let image = &restore.source.manifest.image;
         let topic = image.topic(name).expect("the plan has checked the name");
 
@@ -85,7 +101,7 @@ impl<'a> DeletedTopic<'a> {
 
     /// Returns whether the ends of all its logs have reached the store.
     pub fn has_all_ends(&self) -> bool {
-        self.restore.reach_deletion.values().all(|is_whole| *is_whole)
+        self.restore.reach_deletion.range(LogId::all_of(self.id)).all(|(_, is_whole)| *is_whole)
     }
 
     /// Returns about how many bytes each reading downloads.

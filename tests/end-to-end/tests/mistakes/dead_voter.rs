@@ -94,11 +94,13 @@ fn last_voter_recovers_the_quorum_with_all_records() {
     let third = cluster.bootstrap(&[3]);
     for topic in [TOPIC, "payments"] {
         has(&third, topic, 0..100);
-        write(&third, topic, 100..110);
     }
     [1, 2].iter().for_each(|id| cluster.start(*id, &flags));
     cluster.elected_by(&THREE, &THREE);
     cluster.in_sync(&THREE);
+    for topic in [TOPIC, "payments"] {
+        write(&third, topic, 100..110);
+    }
     cluster.stop(3);
     cluster.start(3, &flags);
     cluster.in_sync(&THREE);
