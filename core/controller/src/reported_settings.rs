@@ -1,6 +1,7 @@
 //! The active controller records the settings of brokers, and refuses a new one that protects less
 //! than the cluster.
 
+use quipu_base::config::topic_defaults::Safer;
 use quipu_log::replica::messages::Incarnation;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::broker_registration::RegistrationRequest;
@@ -83,8 +84,8 @@ pub(crate) fn admit(
     }
 
     let offered = offered.ok_or(JoinRefusal::NotReported)?;
-    let earlier = image.safeguards().settings.of(broker);
-    let settings = BrokerSettings { inherits: true, ..offered.remembering(earlier) };
+    let earlier = image.safeguards().settings.of(broker).map(|it| beyond_others(image, broker, it));
+    let settings = BrokerSettings { inherits: true, ..offered.remembering(earlier.as_ref()) };
     if image
         .safeguards()
         .settings
@@ -100,6 +101,25 @@ pub(crate) fn admit(
     }
 
     Ok(Some(MetadataRecord::SettingsReported(broker, Some(settings.into()))))
+}
+
+/// Returns a joining broker's earlier settings without the defaults that another broker exceeds. It
+/// inherits those: remembering one would get it refused for a line that it no longer has.
+fn beyond_others(
+    image: &MetadataImage,
+    broker: BrokerId,
+    earlier: &BrokerSettings,
+) -> BrokerSettings {
+    let cluster = &image.safeguards().settings;
+    let mut kept = earlier.clone();
+
+    for (other, _) in cluster.groups().filter(|(_, all)| all.iter().any(|id| *id != broker)) {
+        kept.defaults.retain(|name, own| {
+            let theirs = Safer::of(name).zip(cluster.value(other, name));
+            theirs.is_none_or(|(rule, theirs)| rule.choose(own, &theirs) == *own)
+        });
+    }
+    kept
 }
 
 /// Returns the record for the settings of a standalone broker, if they have changed. The first one is
