@@ -76,6 +76,8 @@ pub trait Claim {
     fn damaged(&mut self, _server: usize) {}
     /// Called when only the files of one partition were damaged. [`BrokerModel::damaged`] names it.
     fn log_damaged(&mut self, _server: usize) {}
+    /// Called when an operator replaces one of a broker's disks, even if no log had files there.
+    fn disk_replaced(&mut self) {}
     /// Called when a broker's disk has lost, or may have lost, data that it had acknowledged, and
     /// is not empty. The broker does not know of the loss.
     fn forgets(&mut self, _server: usize) {}

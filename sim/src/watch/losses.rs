@@ -66,6 +66,11 @@ impl Watch {
         }
     }
 
+    /// Records that one of a broker's disks is replaced.
+    pub(crate) fn replace_disk(&mut self) {
+        self.claims.iter_mut().for_each(|claim| claim.disk_replaced());
+    }
+
     /// Records that a file of one log was damaged. The claims go on checking the broker's other
     /// logs and its metadata.
     pub fn damage_within(&mut self, server: usize, log: LogId) {

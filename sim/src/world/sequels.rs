@@ -374,7 +374,7 @@ fn second_world(first: &World, configs: Vec<Vec<(String, String)>>, bucket: &Sim
         server.bucket = bucket.clone();
 
         // Otherwise it would take the original's first run for its own.
-        server.renew_entropy();
+        server.renew_entropy(&first.servers[0]);
     }
 
     world.watch.trace.say(0, || "a second cluster starts".to_owned());

@@ -97,6 +97,7 @@ impl World {
 
         let disk = self.servers[id].disk.clone();
         let before = disk.paths();
+        self.watch.replace_disk();
         self.watch.destroy(id, |disk| disk.wipe_volume(volume));
         let after = disk.paths();
 

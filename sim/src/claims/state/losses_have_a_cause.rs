@@ -1,7 +1,7 @@
 //! S50: crashes and failovers alone make no broker report a loss. A report needs an operator, so a
 //! false one keeps a healthy cluster from passing its checks.
 //!
-//! The causes are damage, an unclean election, acks=1, and a crash of a broker that does not sync.
+//! The causes are damage, a replaced disk, an unclean election, acks=1, and a crash of a broker that does not sync.
 
 use quipu_base::health::losses::Losses;
 use quipu_core::broker::Broker;
@@ -38,6 +38,10 @@ impl Claim for LossesHaveACause {
     }
 
     fn log_damaged(&mut self, _: usize) {
+        self.has_cause = true;
+    }
+
+    fn disk_replaced(&mut self) {
         self.has_cause = true;
     }
 

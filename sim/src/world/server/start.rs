@@ -27,9 +27,10 @@ pub(in crate::world) struct Flags {
 }
 
 impl Server {
-    /// Gives its starts other entropy than those of the same server in another world of this seed.
-    pub(in crate::world) fn renew_entropy(&mut self) {
-        self.rng = Rng::new(!self.rng.bits());
+    /// Gives its starts other entropy than those of the same server in the worlds of this seed that it
+    /// follows, of which the last had `earlier`.
+    pub(in crate::world) fn renew_entropy(&mut self, earlier: &Server) {
+        self.rng = Rng::new(self.rng.bits() ^ earlier.rng.clone().bits().rotate_left(1));
     }
 
     /// Returns the id for a data directory that is created now.
