@@ -100,8 +100,12 @@ fn report_settings(metadata: &Metadata, membership: &mut Membership, step: &mut 
         return;
     }
 
-    // The controller may run the previous release, which records a report as it is.
-    if metadata.draft().level() < REMEMBERING_LEVEL {
+    // The controller may run the previous release, which records a report as it is. A broker with a new
+    // directory inherits what it lacks, and would be refused for a remembered value that is lower.
+    let registered = metadata.draft().brokers().get(&metadata.me()).and_then(|it| it.directory);
+    let is_known = registered == Some(membership.lifecycle.identity.directory_id);
+
+    if is_known && metadata.draft().level() < REMEMBERING_LEVEL {
         settings = settings.remembering(metadata.draft().safeguards().settings.of(metadata.me()));
     }
     membership.send_to_controller(step, ToController::Settings(metadata.run(), settings.into()));
