@@ -114,7 +114,7 @@ impl SimDisk {
             room: None,
             reported_size: None,
             refuses_opens: false,
-            has_been_short: false,
+            shortages: 0,
             refused_ending: None,
             moved: BTreeMap::new(),
             betray_at: None,
@@ -200,7 +200,7 @@ impl SimDisk {
     pub fn set_room(&self, bytes: Option<u64>) {
         let mut world = self.lock();
         world.room = bytes;
-        world.has_been_short |= bytes.is_some();
+        world.shortages += u64::from(bytes.is_some());
     }
 
     /// Returns the limit that [`SimDisk::set_room`] has set.
@@ -240,12 +240,15 @@ impl SimDisk {
     pub fn refuse_opens(&self, refuse: bool) {
         let mut world = self.lock();
         world.refuses_opens = refuse;
-        world.has_been_short |= refuse;
+        world.shortages += u64::from(refuse);
     }
 
-    /// Returns whether a fault has ever kept it from creating a file.
-    pub(crate) fn has_been_short(&self) -> bool {
-        self.lock().has_been_short
+    /// Returns how many faults have kept it from creating files, unless one does so now.
+    pub(crate) fn past_shortages(&self) -> Option<u64> {
+        let world = self.lock();
+        let is_short = world.room.is_some() || world.refuses_opens || world.trouble.is_some();
+
+        (!is_short).then_some(world.shortages)
     }
 
     /// Lets renaming fail if the new name has this ending, as if its directory had no room.

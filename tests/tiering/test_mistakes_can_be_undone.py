@@ -129,6 +129,23 @@ def test_a_deletion_that_the_bucket_lacks_brings_no_earlier_topic_back(mock, clu
     until(lambda: "with at least 40 offsets" in undelete(cluster, "orders", "orders").stderr)
 
 
+def test_a_topic_that_the_bucket_never_had_brings_no_earlier_one_back(mock, clusters):
+    cluster = rarely_copied("s3://quipu/p", clusters, *mock.settings())
+    cluster.quipu("topic", "delete", "orders")
+    assert undelete(cluster, "orders", "first").returncode == 0
+
+    mock.before = lambda request: error(403, "AccessDenied") if request.kind == "PUT" else None
+    cluster.create("orders", [])
+    cluster.fill("orders", range(40))
+    cluster.quipu("topic", "delete", "orders")
+    assert "was deleted before the bucket had it" in undelete(cluster, "orders", "orders", "--timeout=2").stderr
+
+    mock.before = no_fault
+    until(lambda: "were removed before their ends were uploaded" in cluster.attempt("cluster", "health").stdout)
+    late = undelete(cluster, "orders", "orders", "--timeout=2")
+    assert late.returncode == 1 and "was deleted before the bucket had it" in late.stderr
+
+
 def test_an_interrupted_undelete_says_that_its_topic_is_unfinished(mock, clusters):
     cluster = rarely_copied("s3://quipu/p", clusters, *mock.settings())
     cluster.fill("orders", range(5))

@@ -50,6 +50,7 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
         is_cordoned: metadata.image().is_cordoned(metadata.me()),
         kept_tails: replicas.kept_tails(),
         hidden: None,
+        unsaved_topics: remote.unsaved_topics(replicas, now),
         problems: all.into_iter().flatten().chain(of_cluster(metadata)).collect(),
     }
 }

@@ -37,6 +37,8 @@ pub(crate) fn for_client(
             }
         }
 
+        status.unsaved_topics.retain(|(topic, _)| allows(Operation::Describe, topic));
+
         // Files and losses may be of topics that are deleted.
         if hidden.partitions > 0 || !allows(Operation::Describe, ANY_TOPIC) {
             let shown = |problem| redact(problem, |topic| allows(Operation::Describe, topic));

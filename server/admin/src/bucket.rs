@@ -2,6 +2,7 @@
 
 use quipu_base::config::remote::{COMMAND, NOT_TAKEN_OVER, TAKING_OVER};
 use quipu_base::health::code::Code;
+use quipu_protocol::ids::TopicId;
 
 use crate::cluster_view::ClusterView;
 use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
@@ -48,4 +49,13 @@ pub async fn ownership(cluster: &Connection) -> Result<Ownership, AdminError> {
             .map_or(Ownership::Waiting, Ownership::Hindered),
         false => texts(Code::RemoteReadOnly).next().map_or(Ownership::Owner, Ownership::Reader),
     })
+}
+
+/// Returns the ids of the deleted topics of a name whose ends the store lacks, as far as the brokers tell.
+pub async fn unsaved_topics(cluster: &Connection, name: &str) -> Result<Vec<TopicId>, AdminError> {
+    let view = ClusterView::describe(cluster, &cluster.metadata(Some(&[])).await?).await;
+    let statuses = view.reports.values().filter_map(|report| report.status.as_ref());
+
+    let all = statuses.flat_map(|status| &status.unsaved_topics);
+    Ok(all.filter(|(topic, _)| topic == name).map(|(_, id)| *id).collect())
 }

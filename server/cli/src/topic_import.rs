@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use clap::Args;
+use quipu_admin::bucket;
 use quipu_admin::configs::{self, ConfigChanges, Mode, ResourceKind};
 use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
@@ -135,6 +136,14 @@ impl Import {
             Err(AdminError::TopicNotFound { .. }) => Ok(None),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Returns the ids of the cluster's deleted topics of a name whose ends its bucket lacks.
+    ///
+    /// # Errors
+    /// The cluster does not answer.
+    pub fn unsaved_ids_of(&self, name: &str) -> Result<Vec<TopicId>, CommandError> {
+        Ok(self.runtime.block_on(bucket::unsaved_topics(&self.cluster, name))?)
     }
 
     /// Makes a signal print this line, and end the process with exit code 1.

@@ -75,6 +75,12 @@ enum Failure {
     )]
     DeletionNotStored { name: String, id: TopicId },
     #[error(
+        "nothing was restored: the topic {name} ({id}) was deleted before the bucket had it; `quipu \
+         cluster health` says if the bucket fails. If you mean an earlier topic of that name, give its \
+         --topic-id, which `quipu restore --dry-run --topic {name}` shows"
+    )]
+    NeverStored { name: String, id: TopicId },
+    #[error(
         "{}. The topic {name} is unfinished: delete it, and run this command again",
         .why.trim_end_matches('.')
     )]
@@ -130,7 +136,7 @@ impl UndeleteArgs {
         let bucket = self.source.open()?;
         let mut import = Import::prepare(&self.cluster, &self.name)?;
         self.await_deletion(&bucket, &import)?;
-        let deleted = self.find(&bucket)?;
+        let deleted = self.find(&bucket, &import)?;
 
         let mut progress = Progress::new("checking", deleted.bytes());
         let checked = deleted.check(&mut |bytes| progress.advance(bytes))?;
@@ -176,7 +182,7 @@ impl UndeleteArgs {
     }
 
     /// Finds the topic. If it was only just deleted, waits for the brokers to upload its end.
-    fn find<'a>(&self, bucket: &'a Bucket) -> Result<DeletedTopic<'a>, RestoreError> {
+    fn find<'a>(&self, bucket: &'a Bucket, import: &Import) -> Result<DeletedTopic<'a>, Failure> {
         let timeout = self.cluster.timeout();
         let mut wait = Wait::begin();
 
@@ -186,17 +192,28 @@ impl UndeleteArgs {
                 now: moment::now(),
                 ..RestoreOptions::default()
             };
+            let mut unsaved = import.unsaved_ids_of(&self.topic)?;
             let found = DeletedTopic::find(bucket, &self.topic, &options);
+
+            // The store offers only the earlier topics of that name, if it has never had the last one.
+            unsaved.retain(|id| self.topic_id.is_none_or(|meant| meant == *id));
+            let found = match (found, unsaved.as_slice()) {
+                (Ok(topic), ids) if ids.iter().all(|id| *id == topic.id) => Ok(topic),
+                (Ok(_) | Err(RestoreError::NoDeletedTopic(_)), [.., id]) => {
+                    Err(Failure::NeverStored { name: self.topic.clone(), id: *id })
+                }
+                (found, _) => found.map_err(Failure::Store),
+            };
+
             let has_paused = match &found {
                 Ok(topic) if !topic.has_all_ends() => {
                     wait.pause(timeout, "the ends of the partitions to reach the bucket")
                 }
-                Err(RestoreError::NoDeletedTopic(_)) => {
-                    wait.pause(timeout.min(MANIFEST_TAKES), "a deleted topic of that name")
-                }
+                Err(
+                    Failure::Store(RestoreError::NoDeletedTopic(_)) | Failure::NeverStored { .. },
+                ) => wait.pause(timeout.min(MANIFEST_TAKES), "a deleted topic of that name"),
                 _ => false,
             };
-
             if !has_paused {
                 return found;
             }

@@ -207,7 +207,7 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::answers_keep_time::AnswersKeepTime::default()),
         Box::new(state::reserve_is_kept::ReserveIsKept::default()),
         Box::new(state::backlogs_do_not_wait::BacklogsDoNotWait::default()),
-        Box::new(state::protections_stay::ProtectionsStay::default()),
+        Box::new(state::protections_stay::ProtectionsStay::new(servers)),
     ];
     if servers > 1 {
         all.extend(cluster_claims(servers));

@@ -41,8 +41,8 @@ pub(super) struct DiskState {
     /// The size that the disk reports while its room is not limited.
     pub(super) reported_size: Option<u64>,
     pub(super) refuses_opens: bool,
-    /// Whether a fault has ever limited its room or its descriptors, or troubled a volume.
-    pub(super) has_been_short: bool,
+    /// How often a fault has limited its room or its descriptors, or troubled a volume.
+    pub(super) shortages: u64,
     /// The ending of the names for which no directory has room.
     pub(super) refused_ending: Option<&'static str>,
     /// When an operator has moved each file or directory that was not written since.

@@ -31,7 +31,7 @@ impl SimDisk {
     pub fn set_trouble(&self, trouble: Option<(u32, Trouble)>) {
         let mut world = self.lock();
         world.trouble = trouble;
-        world.has_been_short |= trouble.is_some();
+        world.shortages += u64::from(trouble.is_some());
     }
 
     /// Returns the volume that has trouble.

@@ -198,6 +198,11 @@ impl SchemaRegistrar {
                 self.has_finished |= is_last;
                 return self.configure_topic(env);
             }
+            // A newcomer that has read the old topic from a lagging broker takes no changes either.
+            (Asked::Registration { .. }, Err(_)) if self.newcomer.is_some() => {
+                self.newcomer = self.newcomer.take().map(|it| it.start_another(env));
+                return;
+            }
             (Asked::Deletion { is_permanent: false }, Ok(_))
                 if env.loading && env.rng.percent(70) =>
             {

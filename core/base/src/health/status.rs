@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use base64ct::{Base64, Encoding};
+use quipu_protocol::ids::TopicId;
 use serde::{Deserialize, Serialize};
 
 use crate::health::hidden_topics::HiddenTopics;
@@ -46,6 +47,9 @@ pub struct BrokerStatus {
     /// The topics that the user who has asked may not describe. Release 1.0.0 does not say.
     #[serde(skip)]
     pub hidden: Option<HiddenTopics>,
+    /// The deleted topics that it has led, and whose ends the bucket lacks.
+    #[serde(skip)]
+    pub unsaved_topics: Vec<(String, TopicId)>,
     /// Its problems and notes.
     #[serde(skip)]
     pub problems: Vec<Problem>,
@@ -60,9 +64,9 @@ impl BrokerStatus {
         let bytes =
             problems.and_then(|problems| postcard::to_extend(&(self, problems), vec![FORMAT]));
         let since_1_0 = (self.scrub_age_ms, self.delete_delay_ms, self.is_cordoned);
-        let since_1_1 = (self.kept_tails, &self.hidden);
+        let since_1_1 = (self.kept_tails, &self.hidden, self.unsaved_topics.as_slice());
         let bytes = match (since_1_0, since_1_1) {
-            ((None, None, false), (0, None)) => bytes,
+            ((None, None, false), (0, None, [])) => bytes,
             later => bytes.and_then(|bytes| postcard::to_extend(&later, bytes)),
         };
 
@@ -79,7 +83,7 @@ impl BrokerStatus {
         let decoded = |bytes| postcard::from_bytes(bytes).unwrap_or(Problem::Unknown);
         let ((scrub_age_ms, delete_delay_ms, is_cordoned), later) =
             postcard::take_from_bytes(later).unwrap_or_default();
-        let (kept_tails, hidden) = postcard::from_bytes(later).unwrap_or_default();
+        let (kept_tails, hidden, unsaved_topics) = postcard::from_bytes(later).unwrap_or_default();
 
         Some(BrokerStatus {
             scrub_age_ms,
@@ -87,6 +91,7 @@ impl BrokerStatus {
             is_cordoned,
             kept_tails,
             hidden,
+            unsaved_topics,
             problems: problems.into_iter().map(decoded).collect(),
             ..status
         })
@@ -139,6 +144,7 @@ mod tests {
             delete_delay_ms: Some(0),
             is_cordoned: true,
             kept_tails: 3,
+            unsaved_topics: vec![("orders".to_owned(), TopicId([1; 16]))],
             hidden: Some(HiddenTopics { partitions: 7, ..HiddenTopics::default() }),
             ..status()
         };

@@ -23,8 +23,10 @@ pub(crate) fn observers<'a>(
 
 /// Returns the `expected` observers that have not answered, and all that have more metadata than
 /// the voters. `nodes` has the answers. None is awaited if originals are a majority of the voters.
+/// A node that is `leaving` the voters still stands for election, so its log counts as theirs.
 pub(crate) fn awaited_by_copies(
     voters: &Voters,
+    leaving: Option<BrokerId>,
     expected: impl Iterator<Item = BrokerId>,
     nodes: &BTreeMap<BrokerId, NodeState>,
 ) -> Vec<BrokerId> {
@@ -35,7 +37,8 @@ pub(crate) fn awaited_by_copies(
         return Vec::new();
     }
 
-    let newest = running().map(|(_, node)| node.log_end).max();
+    let candidates = running().map(|(_, node)| node).chain(leaving.and_then(|id| nodes.get(&id)));
+    let newest = candidates.map(|node| node.log_end).max();
     let newer = nodes.iter().filter(|(_, node)| Some(node.log_end) > newest).map(|(id, _)| *id);
 
     expected.filter(|id| !nodes.contains_key(id)).chain(newer).collect()
@@ -72,7 +75,7 @@ mod tests {
         let voters = Voters::Formed((1..=3).map(|id| (BrokerId(id), [1; 16])).collect());
         let nodes = (1..).map(BrokerId).zip(answers.iter().copied()).collect();
 
-        awaited_by_copies(&voters, [OBSERVER].into_iter(), &nodes)
+        awaited_by_copies(&voters, None, [OBSERVER].into_iter(), &nodes)
     }
 
     #[test]

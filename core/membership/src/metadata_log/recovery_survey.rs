@@ -55,7 +55,8 @@ pub(crate) fn advance(
         survey.nodes.iter().map(|(id, (_, state))| (*id, *state)).collect();
 
     let expected = observers(metadata, quorum.voters());
-    let awaited = awaited_by_copies(quorum.voters(), expected, &nodes);
+    let leaving = quorum.is_leaving().then_some(metadata.me());
+    let awaited = awaited_by_copies(quorum.voters(), leaving, expected, &nodes);
 
     if !awaited.is_empty() {
         nodes.values_mut().filter(|node| node.is_copy).for_each(|node| node.votes_with = None);

@@ -331,6 +331,11 @@ impl Quorum {
         }
     }
 
+    /// Returns whether a record that is not committed yet removes this node's vote.
+    pub fn is_leaving(&self) -> bool {
+        self.is_leaving
+    }
+
     /// Returns whether this node stands for election if there is no leader.
     fn may_stand(&self) -> bool {
         (self.is_voter() || self.is_leaving) && !self.abstains && self.awaited_observers.is_empty()

@@ -3,7 +3,7 @@
 //! Every replica stays until the store has as much as it has, since any other one may be lost. The last
 //! leader goes first, so the others mostly find nothing to do.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::{LogId, TopicId};
@@ -35,8 +35,17 @@ pub(crate) struct DeletedLogs {
     look_at: Instant,
     /// The delete delay at the last look, in milliseconds.
     delay_ms: i64,
-    /// The topics whose records went without an upload, each with the end of its undo and its report.
-    unsaved: BTreeMap<TopicId, (Instant, String)>,
+    unsaved: BTreeMap<TopicId, Unsaved>,
+}
+
+/// A topic whose records went without an upload.
+#[derive(Debug)]
+struct Unsaved {
+    /// Its name, if the whole topic was deleted.
+    deleted: Option<String>,
+    /// The end of its undo.
+    until: Instant,
+    report: String,
 }
 
 impl DeletedLogs {
@@ -80,9 +89,7 @@ impl DeletedLogs {
         ends.saved.into_iter().for_each(|log| replicas.remove_deleted(step, log));
         for log in ends.uncopied {
             // A start may find a log long after the manifests with its topic have expired.
-            let has_lost = |it: &DeletedLog| it.end.was_led && !it.end.offsets.is_empty();
-
-            match replicas.deleted_logs().get(&log).is_some_and(has_lost) {
+            match replicas.deleted_logs().get(&log).is_some_and(has_led_records) {
                 true => self.give_up(replicas, step, log, "the bucket has no copy of the topic"),
                 false => replicas.remove_deleted(step, log),
             }
@@ -115,15 +122,29 @@ impl DeletedLogs {
                  open, or the cluster only read its bucket",
                 replica.log.start()
             );
-            self.report(step, log.topic, step.now.mono.after_ms(delay_ms), report);
+            let until = step.now.mono.after_ms(delay_ms);
+            self.report(step, log.topic, Unsaved { deleted: None, until, report });
         }
     }
 
     /// Describes the deletions that can still be undone, but perhaps only in part.
     pub(crate) fn reports(&self, now: Instant) -> impl Iterator<Item = String> + '_ {
-        let current = self.unsaved.values().filter(move |(until, _)| now < *until);
+        self.unsaved.values().filter(move |it| now < it.until).map(|it| it.report.clone())
+    }
 
-        current.map(|(_, report)| report.clone())
+    /// Returns the deleted topics whose led logs wait for their upload, or went without one.
+    pub(crate) fn unsaved_topics(
+        &self,
+        replicas: &Replicas,
+        now: Instant,
+    ) -> Vec<(String, TopicId)> {
+        let led = replicas.deleted_logs().values().filter(|it| has_led_records(it));
+        let waiting = led.map(|it| (&it.topic, it.end.log.topic));
+        let gone = self.unsaved.iter().filter(|(_, it)| now < it.until);
+
+        let all = waiting.chain(gone.map(|(id, it)| (&it.deleted, *id)));
+        let named: BTreeSet<_> = all.filter_map(|(name, id)| Some((name.as_ref()?, id))).collect();
+        named.into_iter().map(|(name, id)| (name.clone(), id)).collect()
     }
 
     fn remove_overdue(
@@ -189,16 +210,21 @@ impl DeletedLogs {
              `quipu undelete` may lack the newest records: {why}"
         );
 
+        let unsaved = Unsaved { deleted: deleted.topic.clone(), until, report };
         replicas.remove_deleted(step, log);
-        self.report(step, log.topic, until, report);
+        self.report(step, log.topic, unsaved);
     }
 
-    fn report(&mut self, step: &mut StepContext, topic: TopicId, until: Instant, report: String) {
-        self.unsaved.retain(|_, (until, _)| step.now.mono < *until);
+    fn report(&mut self, step: &mut StepContext, topic: TopicId, unsaved: Unsaved) {
+        self.unsaved.retain(|_, it| step.now.mono < it.until);
 
         if self.unsaved.len() < MAX_REPORTED && !self.unsaved.contains_key(&topic) {
-            step.warn(&report);
-            self.unsaved.insert(topic, (until, report));
+            step.warn(&unsaved.report);
+            self.unsaved.insert(topic, unsaved);
         }
     }
+}
+
+fn has_led_records(deleted: &DeletedLog) -> bool {
+    deleted.end.was_led && !deleted.end.offsets.is_empty()
 }

@@ -4,7 +4,9 @@ use quipu_base::config::remote::{TAKING_OVER, late_after_ms};
 use quipu_base::health::problem::Problem;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::remote::store_state::{Cause, ReadOnly};
+use quipu_protocol::ids::TopicId;
 use quipu_protocol::time::Now;
+use quipu_replicas::Replicas;
 
 use crate::{Remote, RemoteCounts};
 
@@ -49,6 +51,11 @@ impl Remote {
     /// Returns what keeps the remote storage from working.
     pub fn problem_reports(&self) -> Vec<String> {
         self.problems.all()
+    }
+
+    /// Returns the deleted topics that this broker has led, and whose ends the bucket lacks.
+    pub fn unsaved_topics(&self, replicas: &Replicas, now: Now) -> Vec<(String, TopicId)> {
+        self.deleted.unsaved_topics(replicas, now.mono)
     }
 
     /// Returns the problems and notes.

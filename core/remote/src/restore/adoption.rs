@@ -273,8 +273,13 @@ impl<'a> Adoption<'a> {
         let mut continued = BTreeSet::new();
 
         for (log, remote) in catalog.logs() {
-            let known = self.image.remote().log(*log).map(|known| known.end);
-            let is_forked = known > Some(usable_below(catalog, *log, self.generation));
+            let own = self.image.remote().log(*log);
+            let known = own.map(|own| own.end);
+
+            // A cluster forgets its forks once an operator has given their objects up.
+            let last = own.and_then(|own| own.segments.backwards().next());
+            let is_forked = known > Some(usable_below(catalog, *log, self.generation))
+                && !last.is_some_and(|last| remote.segments.contains(last.name()));
             if is_forked
                 || known.is_some_and(|end| end < remote.start)
                 || !self.begin(*log, remote.start)

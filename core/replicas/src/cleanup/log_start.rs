@@ -49,6 +49,18 @@ impl Replicas {
         }
     }
 
+    /// Frees the last segment of a log that has new files, if its records were deleted while they were
+    /// copied.
+    pub(crate) fn trim_new_files(&mut self, step: &mut StepContext, log: LogId) {
+        let log_here = &self.partitions[&log].log;
+
+        if log_here.start() == log_here.end() && log_here.flushed() == log_here.end() {
+            let start = log_here.start();
+            self.tasks.checkpoints.ask_for_one();
+            self.lanes.order(step, log, Order::Trim(start));
+        }
+    }
+
     /// Applies the retention of one log, unless it is tiered.
     pub(crate) fn retain(&mut self, metadata: &Metadata, step: &mut StepContext, log: LogId) {
         self.free_emptied(step, log);

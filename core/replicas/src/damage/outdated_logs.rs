@@ -257,4 +257,5 @@ pub(crate) fn copy_finished(
     if let Role::Follows(following) = &partition.role {
         replicas.replication.followed_changed(following.leader(), log);
     }
+    replicas.trim_new_files(step, log);
 }

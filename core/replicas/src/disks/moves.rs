@@ -397,6 +397,7 @@ pub(crate) fn placements_stored(replicas: &mut Replicas, step: &mut StepContext)
     replicas.lanes.store_copy(step, log, from, Deletion::InOtherDirectory.of(log));
     replicas.lanes.end_move(step);
     replicas.trim_again(step, log);
+    replicas.trim_new_files(step, log);
 
     let partition = &replicas.partitions[&log];
     step.info(partition.line(format!(

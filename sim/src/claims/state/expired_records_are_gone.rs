@@ -1,7 +1,7 @@
 //! S45: once all records of a partition are deleted, the next checkpoint leaves none in a segment.
 //!
-//! That takes a new file, so a disk that has lacked room or descriptors is excused. So is a log that has
-//! a second set of files, because it was copied anew or moved.
+//! That takes a new file, so a disk that lacks room or descriptors in between is excused. A log that is
+//! being copied anew is judged by the trim that follows its copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,11 +23,20 @@ pub struct ExpiredRecordsAreGone {
 /// The state of a broker's process.
 #[derive(Clone, Default)]
 struct Life {
-    /// The logs that were trimmed to their ends, with their lanes and the first checkpoint since.
-    emptied: BTreeMap<LogId, (LaneId, Option<WriteSequence>)>,
+    /// The logs that were trimmed to their ends.
+    emptied: BTreeMap<LogId, Emptied>,
     /// Those whose checkpoint has ended with this step's input.
-    due: Vec<LogId>,
-    copied: BTreeSet<LogId>,
+    due: Vec<(LogId, Emptied)>,
+    copying: BTreeSet<LogId>,
+}
+
+#[derive(Clone, Copy)]
+struct Emptied {
+    lane: LaneId,
+    /// The first checkpoint since.
+    checkpoint: Option<WriteSequence>,
+    /// The disk's shortages until then.
+    shortages: u64,
 }
 
 impl ExpiredRecordsAreGone {
@@ -54,10 +63,10 @@ impl Claim for ExpiredRecordsAreGone {
         let Input::Stored { lane, result: Ok(stored) } = input else { return };
         let life = &mut self.lives[server];
 
-        let is_over = |_: &LogId, (own, checkpoint): &mut (LaneId, Option<WriteSequence>)| {
-            own == lane && checkpoint.is_some_and(|mark| mark <= stored.done)
+        let is_over = |_: &LogId, it: &mut Emptied| {
+            it.lane == *lane && it.checkpoint.is_some_and(|mark| mark <= stored.done)
         };
-        life.due.extend(life.emptied.extract_if(.., is_over).map(|(log, _)| log));
+        life.due.extend(life.emptied.extract_if(.., is_over));
     }
 
     fn told(&mut self, scene: &Scene<'_>, _: &BrokerModel, effect: &Effect) -> Verdict {
@@ -67,17 +76,30 @@ impl Claim for ExpiredRecordsAreGone {
             Effect::Store { lane, op: StoreOp::Trim { log, start }, .. }
                 if scene.broker.log(*log).is_some_and(|it| it.end() == *start) =>
             {
-                life.emptied.insert(*log, (*lane, None));
+                if let Some(shortages) = scene.disk.past_shortages()
+                    && !life.copying.contains(log)
+                {
+                    life.emptied.insert(*log, Emptied { lane: *lane, checkpoint: None, shortages });
+                }
             }
             Effect::Store { lane, mark, op: StoreOp::Checkpoint { clean: false } } => {
-                for (_, checkpoint) in life.emptied.values_mut().filter(|(own, _)| own == lane) {
-                    checkpoint.get_or_insert(*mark);
+                for it in life.emptied.values_mut().filter(|it| it.lane == *lane) {
+                    it.checkpoint.get_or_insert(*mark);
                 }
             }
             Effect::Store { op: StoreOp::Producers { .. }, .. } => {}
-            Effect::Store { op: StoreOp::BeginCopy { log }, .. } => drop(life.copied.insert(*log)),
-            Effect::Store { op, .. } => life.emptied.retain(|log, _| Some(*log) != op.log()),
-            Effect::StoreCopy { op, .. } => life.copied.extend(op.log()),
+            Effect::Store { op, .. } => {
+                life.emptied.retain(|log, _| Some(*log) != op.log());
+
+                match op {
+                    StoreOp::BeginCopy { log } => drop(life.copying.insert(*log)),
+                    StoreOp::FinishCopy { log } | StoreOp::AbandonCopy { log } => {
+                        life.copying.remove(log);
+                    }
+                    _ => {}
+                }
+            }
+            Effect::Placed { log, .. } => drop(life.emptied.remove(log)),
             _ => {}
         }
         Ok(())
@@ -86,10 +108,9 @@ impl Claim for ExpiredRecordsAreGone {
     fn stepped(&mut self, scene: &Scene<'_>, model: &BrokerModel) -> Verdict {
         let life = &mut self.lives[scene.server];
 
-        for log in life.due.drain(..).filter(|log| *log != LogId::METADATA) {
-            let is_excused = life.copied.contains(&log)
-                || scene.is_damaged(model, log)
-                || scene.disk.has_been_short();
+        for (log, emptied) in life.due.drain(..).filter(|(log, _)| *log != LogId::METADATA) {
+            let is_excused = scene.is_damaged(model, log)
+                || scene.disk.past_shortages() != Some(emptied.shortages);
 
             if !is_excused {
                 self.has_applied = true;

@@ -2,13 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_core::broker::Broker;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::Request as Api;
+use quipu_protocol::wire::messages::incremental_alter_configs::IncrementalAlterConfigsRequest;
 use quipu_step::interface::{Input, Request};
 
 use crate::claims::{Claim, Cluster, Verdict};
+use crate::committed_partitions::id;
 use crate::scene::Scene;
+
+const CORDON: &str = "cordoned.log.dirs";
 
 /// Brokers, each with its run.
 type Runs = BTreeSet<(BrokerId, u64)>;
@@ -20,7 +25,9 @@ pub struct NewTopicsGetCopies {
     awaited: BTreeMap<(usize, String), Runs>,
     /// The topics for which some request has chosen the replicas.
     chosen: BTreeSet<String>,
-    /// Whether the metadata may be lost, or a broker has been cordoned.
+    /// The brokers that an operator has cordoned at some time.
+    cordoned: BTreeSet<BrokerId>,
+    /// Whether committed metadata was lost.
     is_excused: bool,
     has_applied: bool,
 }
@@ -38,13 +45,19 @@ impl Claim for NewTopicsGetCopies {
         self.has_applied
     }
 
-    fn damaged(&mut self, _: usize) {
-        self.is_excused = true;
+    fn impaired(&mut self, topic: &str) {
+        self.is_excused |= topic == CLUSTER_METADATA;
     }
 
     fn asking(&mut self, server: usize, broker: &Broker, input: &Input) {
-        let Input::Request { request: Request::Api(Api::CreateTopics(request)), .. } = input else {
-            return;
+        self.cordoned.extend(broker.settings().given(CORDON).map(|_| id(server)));
+
+        let request = match input {
+            Input::Request { request: Request::Api(Api::CreateTopics(request)), .. } => request,
+            Input::Request { request: Request::Api(Api::IncrementalAlterConfigs(it)), .. } => {
+                return self.cordoned.extend(cordoned_by(it));
+            }
+            _ => return,
         };
 
         for topic in &request.topics {
@@ -58,8 +71,6 @@ impl Claim for NewTopicsGetCopies {
 
     fn stepped_among(&mut self, scene: &Scene<'_>, _: &Cluster<'_>) -> Verdict {
         let image = scene.broker.image();
-        self.is_excused |= image.brokers().keys().any(|id| image.is_cordoned(*id));
-
         let is_created = |(server, name): &(usize, String), _: &mut Runs| {
             *server == scene.server && image.topic(name).is_some()
         };
@@ -70,7 +81,9 @@ impl Claim for NewTopicsGetCopies {
             let Some(state) = state.filter(|it| it.partition_epoch == 0) else { continue };
 
             if !self.is_excused && !self.chosen.contains(&name) {
-                let brokers = before.intersection(&active(scene.broker)).count();
+                let now = active(scene.broker);
+                let open = before.intersection(&now).filter(|(id, _)| !self.cordoned.contains(id));
+                let brokers = open.count();
 
                 self.has_applied = true;
                 enough(state.replicas.len(), brokers).map_err(|why| format!("{name}: {why}"))?;
@@ -82,6 +95,13 @@ impl Claim for NewTopicsGetCopies {
     fn ended(&mut self, server: usize, _: bool) {
         self.awaited.retain(|(at, _), _| *at != server);
     }
+}
+
+fn cordoned_by(request: &IncrementalAlterConfigsRequest) -> impl Iterator<Item = BrokerId> + '_ {
+    let cordons =
+        request.resources.iter().filter(|it| it.configs.iter().any(|it| it.name == CORDON));
+
+    cordons.filter_map(|it| it.resource_name.parse().ok().map(BrokerId))
 }
 
 fn active(broker: &Broker) -> Runs {

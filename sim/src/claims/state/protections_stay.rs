@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quipu_base::config::cluster::RACK;
 use quipu_base::config::remote::UPLOAD_INTERVAL;
 use quipu_base::config::security::AUTHORIZER;
+use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_core::broker::Broker;
 use quipu_protocol::ids::Offset;
 
@@ -22,9 +23,18 @@ pub struct ProtectionsStay {
     given: BTreeMap<(usize, &'static str), String>,
     /// The position in the metadata at which each broker was last judged.
     judged_at: BTreeMap<usize, Offset>,
-    /// Whether the metadata may be lost.
+    /// Whether one disk has the only copy of the metadata.
+    is_alone: bool,
+    /// Whether committed metadata may be lost.
     is_excused: bool,
     has_applied: bool,
+}
+
+impl ProtectionsStay {
+    /// Returns the claim for `servers` brokers.
+    pub fn new(servers: usize) -> ProtectionsStay {
+        ProtectionsStay { is_alone: servers == 1, ..ProtectionsStay::default() }
+    }
 }
 
 impl Claim for ProtectionsStay {
@@ -41,7 +51,11 @@ impl Claim for ProtectionsStay {
     }
 
     fn damaged(&mut self, _: usize) {
-        self.is_excused = true;
+        self.is_excused |= self.is_alone;
+    }
+
+    fn impaired(&mut self, topic: &str) {
+        self.is_excused |= topic == CLUSTER_METADATA;
     }
 
     fn stepped(&mut self, scene: &Scene<'_>, _: &BrokerModel) -> Verdict {
