@@ -432,15 +432,16 @@ groups:
             Read them with `quipu log print`, and then remove them with `quipu log remove`. `quipu cluster health`
             has the details.
 
-      - alert: QuipuCommitDoubtful
-        expr: quipu_problems{job="quipu",code="commit_doubtful"} > 0
-        for: 5m
+      - alert: QuipuLogsUnassigned
+        expr: quipu_problems{job="quipu",code="logs_unassigned"} > 0
+        for: 1h
         labels: {severity: info}
         annotations:
-          health: commit_doubtful
-          summary: "After a restore, an aborted transaction may have been committed ({{ $labels.instance }})."
+          health: logs_unassigned
+          summary: "A broker keeps logs that have moved away ({{ $labels.instance }})."
           action: >-
-            Check the records at the offset that the broker has logged. `quipu cluster health` has the details.
+            Bring all replicas of these partitions in sync, and finish any upgrade. `quipu cluster health` has the
+            details.
 
       - alert: QuipuRecordsSetAside
         expr: quipu_problems{job="quipu",code="records_set_aside"} > 0

@@ -38,10 +38,10 @@ pub(crate) fn intact_reported(
         let intact = active.intact.entry(log).or_default();
         intact.insert(from, epoch);
 
-        let checked = state.replicas_to_check();
+        let checked = state.target_replicas();
         let is_intact = |id| state.isr.contains(id) && intact.get(id) == Some(&epoch);
 
-        if !checked.is_empty() && checked.iter().all(is_intact) {
+        if checked.iter().all(is_intact) {
             let mut target = Target::of(state);
 
             target.end_reassignment();

@@ -17,7 +17,7 @@ pub mod transaction;
 
 pub use share_partitions::Shares;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use quipu_base::config::BrokerConfig;
 use quipu_base::topic_names::SHARE_STATE;
@@ -56,8 +56,6 @@ pub struct Coordinators {
     listings: Listings,
     /// The markers that wait until the decision about their transaction is committed.
     undecided_markers: CommitQueues<Markers>,
-    /// The logs in which this run may have committed an aborted transaction, after a restore.
-    doubtful_commits: BTreeSet<LogId>,
     share_state: ShareCoordinator,
     /// The share coordinator's answers that wait until a log is committed up to an offset.
     share_verdicts: CommitQueues<(ReceivedRequest, Verdict)>,
@@ -100,7 +98,6 @@ impl Coordinators {
             concurrent_transactions: ConcurrentTransactions::default(),
             listings: Listings::default(),
             undecided_markers: CommitQueues::new(),
-            doubtful_commits: BTreeSet::new(),
             share_state: ShareCoordinator::new(config.groups.share.partitions),
             share_verdicts: CommitQueues::new(),
             shard_retries: BTreeMap::new(),
@@ -124,11 +121,6 @@ impl Coordinators {
     /// Returns the group coordinator.
     pub fn groups(&self) -> &Groups {
         &self.groups
-    }
-
-    /// Returns the logs in which this run may have committed an aborted transaction.
-    pub fn doubtful_commits(&self) -> impl Iterator<Item = LogId> {
-        self.doubtful_commits.iter().copied()
     }
 
     /// Returns the share coordinator.

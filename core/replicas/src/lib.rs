@@ -67,6 +67,7 @@ use quipu_storage::ops::{KeptRecords, Recovered, StateFile};
 
 use crate::cleanup::clock_steps::ClockSteps;
 use crate::cleanup::compaction::Compactions;
+use crate::cleanup::unassigned::Unassigned;
 use crate::counters::Counters;
 use crate::damage::loss_ledger::LossLedger;
 use crate::damage::scrubber::Scrubber;
@@ -124,6 +125,8 @@ pub struct Replicas {
     set_aside: BTreeMap<LogDirId, Vec<KeptRecords>>,
     /// The logs of deleted topics that stay until the bucket has their ends.
     deleted: BTreeMap<LogId, DeletedLog>,
+    /// The open logs that are not assigned to this broker any more.
+    unassigned: BTreeMap<LogId, Unassigned>,
     losses: LossLedger,
 
     // Work in the background.
@@ -215,6 +218,7 @@ impl Replicas {
             next_hand_over: Instant::default(),
             set_aside: std::mem::take(&mut found.set_aside),
             deleted: BTreeMap::new(),
+            unassigned: BTreeMap::new(),
             losses: LossLedger::load(found.state_files.get(&StateFile::Losses)),
             tasks: PeriodicTasks::default(),
             clock_steps: ClockSteps::new(found),

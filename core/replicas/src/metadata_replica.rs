@@ -8,7 +8,6 @@ use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_log::log::{AppendContext, Appended, Log, OutOfSequence};
 use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::registered_broker::DirectoryId;
 use quipu_metadata::quorum::{ServingRecords, WriteId};
 use quipu_protocol::ids::{LeaderEpoch, LogId, LogRange, Offset};
@@ -128,20 +127,12 @@ impl Replicas {
     }
 
     /// Notes that the start has replayed the metadata log.
-    pub fn metadata_replayed(&mut self, metadata: &Metadata, step: &mut StepContext) {
+    pub fn metadata_replayed(&mut self, metadata: &Metadata) {
         let replica = self.metadata_replica_mut();
         replica.end_at_start = replica.log.end();
 
         // A snapshot contains only committed metadata. The log reaches its end, or has restarted there.
         replica.log.raise_high(metadata.position().0);
-
-        let is_old = metadata.draft().level() < FeatureLevel::OLDEST && !self.found.logs.is_empty();
-        self.found.has_unreviewed_logs |= is_old;
-
-        // The level may rise, and the broker crash, before it has judged its logs.
-        if is_old && !metadata.is_alone() {
-            self.store_flag(step, StateFile::UnreviewedLogs, true);
-        }
     }
 
     /// Appends a decision of this broker, as the leader of the quorum in an epoch.

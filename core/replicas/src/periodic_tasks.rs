@@ -2,6 +2,7 @@
 //! in slices.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::LogId;
@@ -9,7 +10,7 @@ use quipu_protocol::time::{Instant, Timestamp};
 use quipu_step::step_context::StepContext;
 
 use crate::cleanup::checkpoints::{Checkpoints, Stage};
-use crate::cleanup::{compaction_reports, kept_records};
+use crate::cleanup::{collector, compaction_reports, kept_records};
 use crate::disks::usage_reports;
 use crate::lanes::lane::Completion;
 use crate::{Event, Replicas};
@@ -52,6 +53,8 @@ pub(crate) enum PeriodicTask {
     UsageReport,
     /// When an operator may have removed records that are set aside.
     KeptRecords,
+    /// When unassigned logs may be removed. It repeats while there are any.
+    Collection,
 }
 
 impl PeriodicTasks {
@@ -114,6 +117,7 @@ fn period_ms(metadata: &Metadata, task: PeriodicTask) -> i64 {
         PeriodicTask::Compaction => metadata.config().cleaner.backoff_ms,
         PeriodicTask::CompactionReports => metadata.config().cleaner.backoff_ms.clamp(250, 15_000),
         PeriodicTask::UsageReport => 0,
+        PeriodicTask::Collection => metadata.config().cluster.heartbeat_ms,
         PeriodicTask::KeptRecords => kept_records::CHECK_MS,
     }
     .max(1)
@@ -128,6 +132,22 @@ fn expire_producers(metadata: &Metadata, replicas: &mut Replicas, now: Timestamp
     }
     if partition.log.expire_producers(before) > 0 {
         replicas.tasks.checkpoints.producers_expired(log);
+    }
+}
+
+/// Returns the logs that a task handles next.
+fn next_slice(replicas: &mut Replicas, task: PeriodicTask, at_once: usize) -> Vec<LogId> {
+    let after = replicas.tasks.cursors.remove(&task).map_or(Bound::Unbounded, Bound::Excluded);
+    let rest = (after, Bound::Unbounded);
+
+    match task {
+        PeriodicTask::Followers => {
+            replicas.replication.watched.range(rest).copied().take(at_once).collect()
+        }
+        PeriodicTask::Collection => {
+            replicas.unassigned.range(rest).map(|(log, _)| *log).take(at_once).collect()
+        }
+        _ => replicas.partitions.range(rest).map(|(log, _)| *log).take(at_once).collect(),
     }
 }
 
@@ -166,19 +186,12 @@ fn run(
         | PeriodicTask::ExpireProducers
         | PeriodicTask::Compaction
         | PeriodicTask::CompactionReports
+        | PeriodicTask::Collection
         | PeriodicTask::UsageReport => {}
     }
 
-    let from = replicas.tasks.cursors.remove(&task);
-    let after = from.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
-    let rest = (after, std::ops::Bound::Unbounded);
     let at_once = metadata.bounds().logs_per_wake;
-    let slice: Vec<LogId> = match task {
-        PeriodicTask::Followers => {
-            replicas.replication.watched.range(rest).copied().take(at_once).collect()
-        }
-        _ => replicas.partitions.range(rest).map(|(log, _)| *log).take(at_once).collect(),
-    };
+    let slice = next_slice(replicas, task, at_once);
 
     for log in &slice {
         match task {
@@ -186,12 +199,15 @@ fn run(
             PeriodicTask::Retention => replicas.retain(metadata, step, *log),
             PeriodicTask::Compaction => replicas.consider_compaction(metadata, step, *log),
             PeriodicTask::CompactionReports => replicas.finish_copy(metadata, step, *log),
-            PeriodicTask::UsageReport => {}
+            PeriodicTask::UsageReport | PeriodicTask::Collection => {}
             _ if step.is_clock_trusted => expire_producers(metadata, replicas, step.now.wall, *log),
             _ => {}
         }
     }
 
+    if task == PeriodicTask::Collection {
+        collector::collect(metadata, replicas, step, &slice);
+    }
     if task == PeriodicTask::CompactionReports {
         compaction_reports::report_compactions(metadata, replicas, &slice);
     }
@@ -219,7 +235,12 @@ impl Replicas {
         let Some(task) = self.tasks.due(step.now.mono) else { return false };
 
         let has_more = run(metadata, self, step, task);
-        if has_more || task != PeriodicTask::UsageReport {
+        let repeats = match task {
+            PeriodicTask::UsageReport => false,
+            PeriodicTask::Collection => !self.unassigned.is_empty(),
+            _ => true,
+        };
+        if has_more || repeats {
             let wait_ms = if has_more { 1 } else { period_ms(metadata, task) };
             self.tasks.again(step.now.mono.after_ms(wait_ms), task);
         }

@@ -6,9 +6,11 @@ use std::fmt;
 use quipu_log::log::Log;
 use quipu_log::replica::Role;
 use quipu_log::replica::log_copy::LogCopy;
+use quipu_log::replica::messages::Incarnation;
 use quipu_log::replica::offset_queue::Waiters;
+use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::log_comparison;
-use quipu_protocol::ids::{LeaderEpoch, Offset};
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, Offset};
 use quipu_step::log_line::{LogLine, Subject};
 
 use crate::cleanup::compaction::CompactionFailure;
@@ -63,6 +65,8 @@ pub struct Replica {
     pub(crate) stored_high_watermark: Option<Offset>,
     /// Whether the partition has no leader, so that an election needs a report about this log.
     pub(crate) is_leaderless: bool,
+    /// The brokers with an unassigned log for which this one was read in this epoch, or is being read.
+    pub(crate) read_for: Vec<(BrokerId, Incarnation)>,
     pub(crate) truncated: StartTruncation,
     pub(crate) forgotten: ForgottenInLog,
     pub(crate) compaction: CompactionFailure,
@@ -96,6 +100,7 @@ impl Replica {
             after_crash: None,
             stored_high_watermark: None,
             is_leaderless: false,
+            read_for: Vec::new(),
             truncated: StartTruncation::default(),
             forgotten: ForgottenInLog::default(),
             compaction: CompactionFailure::default(),
@@ -113,6 +118,41 @@ impl Replica {
     #[inline]
     pub fn is_offline(&self) -> bool {
         self.condition.why_offline().is_some()
+    }
+
+    /// Returns the log that a start would find: while the log is copied anew, the old one.
+    pub(crate) fn own_log(&self) -> &Log {
+        self.copy.as_ref().and_then(LogCopy::outdated).unwrap_or(&self.log)
+    }
+
+    /// Returns the leader epoch of the last record in that log, if there is one.
+    pub(crate) fn last_epoch(&self) -> Option<LeaderEpoch> {
+        let log = self.own_log();
+
+        log.epochs().last().filter(|_| log.start() < log.end()).map(|last| last.epoch)
+    }
+
+    /// Returns whether the current leader is known to have all records of that log.
+    pub(crate) fn is_compared(&self) -> bool {
+        let is_copying = self.copy.as_ref().and_then(LogCopy::outdated).is_some();
+
+        match &self.role {
+            Role::Leads(_) => true,
+            Role::Follows(following) => following.is_reconciled() && !is_copying,
+            Role::Idle => false,
+        }
+    }
+
+    /// Returns whether the leader may lack committed records of that log: it was elected without
+    /// them, or they were put here and not compared yet.
+    pub(crate) fn may_be_left_behind(&self, image: &MetadataImage) -> bool {
+        let log = self.log.id();
+        let since = image.complete_since(log).max(image.safeguards().doubted_leader(log));
+        let compared_in = self.is_compared().then_some(self.epoch);
+        let is_unseen = self.is_unrecorded && compared_in.is_none();
+
+        self.last_epoch().is_some()
+            && (is_unseen || self.last_epoch().max(compared_in) < Some(since))
     }
 
     /// Removes and returns all requests that wait for the high watermark, the low watermark or a

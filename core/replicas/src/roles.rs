@@ -1,5 +1,7 @@
 //! This broker's role in each partition, by the committed metadata: leader, follower or none.
 
+use std::collections::btree_map::Entry;
+
 use quipu_log::log::Log;
 use quipu_log::replica::Role;
 use quipu_log::replica::follower::Following;
@@ -16,12 +18,12 @@ use quipu_storage::ops::StoreOp;
 use quipu_storage::placement::LogDirState;
 
 use crate::cleanup::deletions::Deletion;
-use crate::cleanup::log_removal;
-use crate::cleanup::log_removal::{Contents, Proof};
+use crate::cleanup::unassigned::Unassigned;
 use crate::damage::loss_ledger::Loss;
 use crate::damage::{salvaged_transactions, staying_replicas};
 use crate::disks::log_placement;
-use crate::replica::Replica;
+use crate::periodic_tasks::PeriodicTask;
+use crate::replica::{NO_ROLE, Replica};
 use crate::replication::{leader_updates, throttled_replicas};
 use crate::tiered::lost_history;
 use crate::waiting::completion::WaitingRequests;
@@ -35,40 +37,7 @@ enum Waiting {
 }
 
 impl Replicas {
-    /// Removes the logs of the topics that a change of the metadata has deleted.
-    pub fn remove_topics(
-        &mut self,
-        metadata: &Metadata,
-        step: &mut StepContext,
-        delta: &MetadataDelta,
-    ) {
-        // A start judges the logs that it has found once it is ready.
-        if !metadata.is_ready() {
-            return;
-        }
-
-        for (topic, name) in &delta.deleted_topics {
-            let proof = log_removal::prove_deleted(metadata.image(), *topic);
-            for log in self.logs_of(*topic) {
-                let why = "the topic has been deleted";
-
-                match self.end_to_save(metadata, log, delta.records.is_some()) {
-                    Some(end) if proof.is_ok() => {
-                        let topic = close_log(metadata, self, step, log, why);
-                        self.keep_deleted(step, end, topic);
-                    }
-                    _ => remove_log(metadata, self, step, log, proof.clone(), why),
-                }
-            }
-
-            if let Some(name) = name {
-                self.forgotten.topic_deleted(name, metadata.image().next_producer_id());
-            }
-            self.counters.produced.remove(topic);
-        }
-    }
-
-    /// Follows the rest of that change: the configs, the brokers and the partitions.
+    /// Follows a change of the metadata, after its deleted topics: the configs, the brokers and the partitions.
     pub fn apply(&mut self, metadata: &Metadata, step: &mut StepContext, delta: &MetadataDelta) {
         if delta.records.is_none() {
             self.forgotten.missed_history(metadata.image().next_producer_id());
@@ -92,7 +61,7 @@ impl Replicas {
     }
 }
 
-/// Brings a partition in line with the metadata: creates or removes it, and takes this broker's
+/// Brings a partition in line with the metadata: creates it, and takes this broker's
 /// role in it.
 fn settle_partition(
     metadata: &Metadata,
@@ -104,23 +73,9 @@ fn settle_partition(
     let is_assigned = state.replicas.contains(&metadata.me());
 
     match replicas.partitions.get(&log) {
-        Some(_) if is_assigned => {
+        Some(_) => {
             count_changes(metadata, replicas, log, state);
             take_role(metadata, replicas, step, log, state);
-        }
-        Some(replica) => {
-            let why = "the partition is not assigned to this broker any more";
-            let proof = Contents::of(replica).prove_reassigned(metadata.image(), log);
-            if proof.is_ok() {
-                step.info(Subject::log(log).line(format!(
-                    "removing the log {log:?}: it is not assigned to this broker any more"
-                )));
-            }
-
-            // The other replicas have what was appended here, or may have it, so no client is
-            // told that it is missing.
-            give_up_role(metadata, replicas, step, log, Waiting::Fails);
-            remove_log(metadata, replicas, step, log, proof, why);
         }
         None if is_assigned => {
             let topic = metadata.image().topic_by_id(log.topic);
@@ -136,19 +91,26 @@ fn settle_partition(
     }
 }
 
-/// Removes a partition, with its files if there is a proof. Refuses the requests that wait for it
-/// with the reason `why`.
-fn remove_log(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    step: &mut StepContext,
-    log: LogId,
-    proof: Proof,
-    why: &str,
-) {
-    if close_log(metadata, replicas, step, log, why).is_some() {
-        log_removal::remove_or_keep(replicas, step, log, proof);
-    }
+/// Ends this broker's part in a partition. The log stays until the collector removes it, or it is
+/// assigned again.
+fn unassign(metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext, log: LogId) {
+    let Entry::Vacant(entry) = replicas.unassigned.entry(log) else { return };
+    entry.insert(Unassigned::new(step.now.mono));
+
+    let replica = replicas.partitions.get_mut(&log).expect("a partition that is here");
+    replica.is_unrecorded &= !replica.is_compared();
+    // It takes a role again even if it returns within the epoch that it knows.
+    replica.epoch = NO_ROLE;
+    let parked = WaitingRequests::fetches_at(replica);
+
+    // The other replicas have what was appended here, or may have it, so no client is told that it
+    // is missing.
+    let why = "the partition is not assigned to this broker any more";
+    parked.refuse(metadata, replicas, step, ErrorCode::NOT_LEADER_OR_FOLLOWER, why);
+    give_up_role(metadata, replicas, step, log, Waiting::Fails);
+
+    replicas.changed_for_followers.push(log);
+    replicas.tasks.run_soon(step.now.mono, PeriodicTask::Collection);
 }
 
 /// Creates the files of a replica that is new on this broker, and opens it.
@@ -218,12 +180,19 @@ fn take_role(
     log: LogId,
     state: &PartitionState,
 ) {
-    if may_copy_again(metadata, replicas, step, log, state) {
-        return;
+    let is_assigned = state.replicas.contains(&metadata.me());
+    if is_assigned {
+        replicas.unassigned.remove(&log);
+        if may_copy_again(metadata, replicas, step, log, state) {
+            return;
+        }
     }
 
     replicas.note_for_elections(metadata, log, state);
     staying_replicas::check_if_staying(metadata, replicas, step.now.mono, log, state);
+    if !is_assigned {
+        return unassign(metadata, replicas, step, log);
+    }
 
     let Some(partition) = replicas.partitions.get_mut(&log) else { return };
 
@@ -251,6 +220,7 @@ fn take_role(
         && StateTopic::named(&partition.topic).is_none();
     let waiting = if goes_on { Waiting::Stays } else { Waiting::Fails };
     (partition.epoch, partition.heard) = (state.leader_epoch, Default::default());
+    partition.read_for.clear();
 
     // A leader whose log went offline resigns too. It would go on committing with the ISR of
     // its old epoch.
@@ -351,7 +321,7 @@ fn lead_partition(
 
 /// Drops a replica, and refuses the requests that wait at it with the reason `why`. Its files stay.
 /// Returns its topic.
-fn close_log(
+pub(crate) fn close_log(
     metadata: &Metadata,
     replicas: &mut Replicas,
     step: &mut StepContext,
@@ -362,6 +332,7 @@ fn close_log(
     replica.log.clear_tail(&mut replicas.tails);
 
     // The partition may come back to this broker before the work that is under way has ended.
+    replicas.unassigned.remove(&log);
     replicas.scrubber.forget(log);
     replicas.losses.forget_log(log);
     replicas.failing.leadership_ended(log);

@@ -8,11 +8,9 @@ use quipu_metadata::cluster::log_comparison;
 use quipu_protocol::ids::{LeaderEpoch, LogDirId, LogId, Offset};
 use quipu_step::interface::Note;
 use quipu_step::step_context::StepContext;
-use quipu_storage::ops::{
-    Crash, Recovered, RecoveredLog, StateFile, SyncedEnd, TailKind, TruncatedTail,
-};
+use quipu_storage::ops::{Crash, Recovered, RecoveredLog, SyncedEnd, TailKind, TruncatedTail};
 
-use crate::cleanup::stray_logs;
+use crate::cleanup::collector;
 use crate::damage::scrubber;
 use crate::disks::log_placement;
 use crate::replica::{NO_ROLE, Replica};
@@ -29,10 +27,6 @@ pub struct FoundAtStart {
     pub(crate) high_watermarks: BTreeMap<LogId, Offset>,
     /// The damage that reads of an earlier run have met, until the logs are opened.
     unreadable: BTreeMap<LogId, String>,
-    /// Whether the logs date from metadata below the oldest feature level. A replication factor may
-    /// then have been lowered without a check of the replicas that stay.
-    pub(crate) has_unreviewed_logs: bool,
-
     /// The crash before this run, until no election depends on it any more.
     pub(crate) crash: Option<Crash>,
     /// The replicas that were opened after it. Each one's own state says whether it is verified.
@@ -56,7 +50,6 @@ impl FoundAtStart {
             logs: std::mem::take(&mut found.logs).into_iter().map(|it| (it.log, it)).collect(),
             high_watermarks: std::mem::take(&mut found.marks),
             unreadable: std::mem::take(&mut found.unreadable),
-            has_unreviewed_logs: found.state_files.contains_key(&StateFile::UnreviewedLogs),
             crash: found.crash,
             intact_dirs,
             is_copy: found.is_copy,
@@ -155,16 +148,22 @@ impl Replicas {
         log_placement::open_dirs(metadata, self, step);
     }
 
-    /// Judges the logs that the metadata does not assign to this broker, and starts the timers.
+    /// Hands the logs that are not assigned to this broker to the collector, and starts the timers.
     pub fn finish_opening(&mut self, metadata: &Metadata, step: &mut StepContext) {
         assert!(std::mem::take(&mut self.found.is_opening), "no partitions were opened");
 
-        let strays = std::mem::take(&mut self.found.logs);
-        if strays.is_empty() && self.found.has_unreviewed_logs && !metadata.is_alone() {
-            self.store_flag(step, StateFile::UnreviewedLogs, false);
-        }
-        for found in strays.values() {
-            stray_logs::remove_stray_log(metadata, self, step, found);
+        for log in Vec::from_iter(self.found.logs.keys().copied()) {
+            let image = metadata.image();
+            let is_known =
+                !collector::is_newer_than_metadata(metadata, self, &self.found.logs[&log]);
+
+            if let Some(state) = image.partition(log).filter(|_| is_known)
+                && let Some(topic) = image.topic_by_id(log.topic)
+            {
+                open_partition(metadata, self, step, log, topic.name.clone(), state.leader_epoch);
+            } else if let Some(found) = self.found.logs.remove(&log) {
+                collector::collect_found(metadata, self, step, &found);
+            }
         }
 
         self.note_damaged_journal(metadata);
@@ -179,7 +178,7 @@ impl Replicas {
     }
 }
 
-/// Opens a partition that the metadata assigns to this broker at its start. Its leader is in `epoch`.
+/// Opens a partition at the start of this broker. Its leader is in `epoch`.
 pub(crate) fn open_partition(
     metadata: &Metadata,
     replicas: &mut Replicas,

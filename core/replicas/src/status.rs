@@ -11,7 +11,7 @@ use quipu_storage::lanes::{LaneLayout, METADATA_DIR};
 use quipu_storage::placement::{LogDirState, Placement};
 
 use crate::Replicas;
-use crate::cleanup::kept_records;
+use crate::cleanup::{collector, kept_records};
 use crate::condition::Condition;
 use crate::counters::{Produced, ReplicaChanges};
 use crate::damage::scrubber;
@@ -77,6 +77,7 @@ impl Replicas {
     pub fn task_problems(&self, metadata: &Metadata, now: Instant) -> Vec<Problem> {
         let mut problems =
             Vec::from_iter(scrubber::is_too_slow(metadata, self).then_some(Problem::ScrubBehind));
+        problems.extend(collector::problem(self, now));
 
         let compacted =
             || self.partitions.iter().filter(|(log, _)| metadata.topic_config(log.topic).compacts);

@@ -262,6 +262,7 @@ impl Broker {
         state: &PartitionState,
     ) -> PartitionMetrics {
         let replica = self.router.replicas.get(LogId { topic: topic.id, partition: index });
+        let replica = replica.filter(|_| state.replicas.contains(&self.router.metadata.me()));
         let catalog = self.image().remote();
         let min_isr = self.router.metadata.min_isr_rule(topic.id);
 

@@ -28,7 +28,6 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
     let factor =
         config.settings().get(OFFSETS_FACTOR).map(|_| config.groups.offsets_replication_factor);
     let scrubbed_at = replicas.scrub_progress().completed;
-    let doubtful = replicas.named(coordinators.doubtful_commits());
 
     let all = [
         readiness(metadata, replicas, membership),
@@ -37,7 +36,6 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
         Vec::from_iter(of_clock(metadata, membership)),
         replicas.record_problems(metadata),
         remote.health_problems(metadata, now),
-        Vec::from_iter(doubtful.map(|partitions| Problem::CommitDoubtful { partitions })),
         of_tasks(metadata, replicas, controller, coordinators, now.mono),
     ];
     BrokerStatus {

@@ -230,8 +230,6 @@ pub enum StateFile {
     ScrubPosition,
     /// It exists if `--recover-quorum` has had its turn, until a start without that flag.
     UsedRecoveryFlag,
-    /// It exists from a start on metadata below the oldest feature level, until a start finds no stray log.
-    UnreviewedLogs,
     /// A step of the wall clock that has not aged anything yet.
     ClockStep,
     /// The losses of records that no operator has acknowledged. It is empty if it is damaged.

@@ -2,6 +2,7 @@
 //! logs of partitions that it does not replicate.
 
 use quipu_client::TopicPartition;
+use quipu_metadata::cluster::view::PartitionPlace;
 use quipu_protocol::ids::{BrokerId, LogId};
 
 use super::event_queue::Moment;
@@ -65,7 +66,7 @@ impl ReplicaConvergence {
         }
 
         // Brokers have until the deadline to remove the logs that they no longer replicate.
-        let Some(story) = stray_log(cluster.servers) else { return true };
+        let Some(story) = stray_log(cluster.servers, cluster.history) else { return true };
         if is_late {
             cluster.watch.check(NO_STRAY_LOGS, Err(story));
         }
@@ -84,14 +85,8 @@ pub(super) fn throttled_for(plan: &Plan) -> Moment {
 /// Returns a partition of which not all replicas are in sync, in the newest metadata of any broker,
 /// with a description.
 pub(super) fn out_of_sync(servers: &Servers, history: &History) -> Option<(LogId, String)> {
-    // A client may reassign a partition to a broker that was removed permanently. Such a
-    // reassignment never ends.
-    let is_retired =
-        |id: &BrokerId| servers.get(id.0 as usize - 1).is_some_and(|server| server.is_retired);
-    let mut promised = servers.newest()?.image().partitions().filter(|(topic, index, state)| {
-        let partition = TopicPartition::new(topic.name.as_str(), *index);
-        !state.replicas.iter().any(is_retired) && !history.is_impaired(&partition)
-    });
+    let mut promised =
+        servers.newest()?.image().partitions().filter(|it| is_promised(servers, history, *it));
 
     let (topic, index, state) = promised.find(|(.., state)| {
         state.is_reassigning() || state.isr.len() < state.replicas.len() || state.leader.is_none()
@@ -103,14 +98,38 @@ pub(super) fn out_of_sync(servers: &Servers, history: &History) -> Option<(LogId
     ))
 }
 
-/// Describes a directory with a log that its broker does not replicate, if there is one.
-fn stray_log(servers: &Servers) -> Option<String> {
+/// Returns whether the faults have left all replicas of a partition able to get in sync.
+fn is_promised(servers: &Servers, history: &History, place: PartitionPlace<'_>) -> bool {
+    let (topic, index, state) = place;
+
+    // A client may reassign a partition to a broker that was removed permanently. Such a
+    // reassignment never ends.
+    let is_retired =
+        |id: &BrokerId| servers.get(id.0 as usize - 1).is_some_and(|server| server.is_retired);
+
+    !state.replicas.iter().any(is_retired)
+        && !history.is_impaired(&TopicPartition::new(topic.name.as_str(), index))
+}
+
+/// Describes a directory with a log that its broker does not replicate, if there is one. A log may stay
+/// if the faults keep the assigned replicas from confirming that it is not needed.
+fn stray_log(servers: &Servers, history: &History) -> Option<String> {
     servers.iter().find_map(|server| {
         let broker = server.broker().filter(|broker| broker.is_ready())?;
         let paths = server.disk.paths();
+        let may_stay = |log: LogId| {
+            let image = broker.image();
+            let place = image.topic_by_id(log.topic).zip(image.partition(log));
+
+            place.is_none_or(|(topic, state)| {
+                state.replicas.contains(&BrokerId(server.id as i32 + 1))
+                    || !is_promised(servers, history, (topic, log.partition, state))
+            })
+        };
+        let is_stray = |log: LogId| broker.log(log).is_none() || !may_stay(log);
 
         let mut dirs = paths.keys().filter_map(|path| path.split_once('/')).map(|(dir, _)| dir);
-        let stray = dirs.find(|dir| log_of(dir).is_some_and(|log| broker.log(log).is_none()))?;
+        let stray = dirs.find(|dir| log_of(dir).is_some_and(is_stray))?;
 
         Some(format!("broker {} has {stray} on its disk", server.id + 1))
     })

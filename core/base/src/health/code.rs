@@ -175,9 +175,9 @@ codes! {
     /// A broker keeps uncommitted records that it has truncated after a change of the leader.
     TailsKept: "tails_kept", Note,
         "Nothing: they expire. `quipu log print` reads them until then.";
-    /// After a restore, a broker may have committed a transaction that its producer had aborted.
-    CommitDoubtful: "commit_doubtful", Note,
-        "Check the records at the offset that the broker has logged.";
+    /// A broker keeps logs that have moved away, because their new replicas are not confirmed.
+    LogsUnassigned: "logs_unassigned", Note,
+        "Bring all replicas of these partitions in sync, and finish any upgrade.";
     /// Truncated or replaced records are set aside.
     RecordsSetAside: "records_set_aside", Note,
         "Remove them with `quipu log remove` once they are not needed.";

@@ -86,21 +86,23 @@ pub enum Problem {
     Retired,
     /// A broker has no rack, although others have one.
     RackMissing { broker: i32 },
-    /// After a restore, it may have committed an aborted transaction in each of these partitions.
-    CommitDoubtful { partitions: Vec<NamedPartition> },
+    /// A note that only 1.0.0 has. It keeps the numbers of the following ones.
+    RetiredNote,
     /// It has removed deleted records before they were uploaded.
     UndoIncomplete { report: String },
     /// It has lost records, and no operator has acknowledged that.
     Losses(Losses),
     /// It has a problem with this code, whose details may name topics that the user may not describe.
     Redacted { code: String },
+    /// It has kept the logs of these partitions for long, although they have other replicas now.
+    LogsUnassigned { partitions: Vec<NamedPartition> },
 }
 
 impl Problem {
     /// Returns its code.
     pub fn code(&self) -> Code {
         match self {
-            Problem::Unknown | Problem::Retired => Code::Unknown,
+            Problem::Unknown | Problem::Retired | Problem::RetiredNote => Code::Unknown,
             Problem::NoQuorum { .. } => Code::QuorumUnknown,
             Problem::NotRegistered { .. } | Problem::Fenced => Code::BrokerMissing,
             Problem::CutOff | Problem::AclsStale => Code::BrokerCutOff,
@@ -117,7 +119,7 @@ impl Problem {
             }
             Problem::LeaderLacksRecords { .. } => Code::LeaderLacksRecords,
             Problem::RecordsDiverged { .. } => Code::RecordsDiverged,
-            Problem::CommitDoubtful { .. } => Code::CommitDoubtful,
+            Problem::LogsUnassigned { .. } => Code::LogsUnassigned,
             Problem::LogsSetAside { .. } => Code::LogsSetAside,
             Problem::RecordsSetAside { .. } => Code::RecordsSetAside,
             Problem::RemoteStorage { .. } => Code::RemoteStorage,
@@ -144,7 +146,7 @@ impl Problem {
             | Problem::DiskFull { led: partitions, .. }
             | Problem::LogFailing { partitions }
             | Problem::LogDamaged { partitions }
-            | Problem::CommitDoubtful { partitions }
+            | Problem::LogsUnassigned { partitions }
             | Problem::CompactionStalled { partitions, .. }
             | Problem::DeadLettersBlocked { partitions, .. }
             | Problem::Losses(Losses { partitions, .. })

@@ -17,7 +17,7 @@ pub fn redact(problem: Problem, may_describe: impl Fn(&str) -> bool) -> Option<P
         Problem::DiskFull { .. }
         | Problem::LogFailing { .. }
         | Problem::LogDamaged { .. }
-        | Problem::CommitDoubtful { .. }
+        | Problem::LogsUnassigned { .. }
         | Problem::CompactionStalled { .. }
         | Problem::DeadLettersBlocked { .. }
         | Problem::MoveStalled { .. }
@@ -41,6 +41,7 @@ pub fn redact(problem: Problem, may_describe: impl Fn(&str) -> bool) -> Option<P
         | Problem::RemoteReadOnly { .. }
         | Problem::RestorePointOld { .. }
         | Problem::Retired
+        | Problem::RetiredNote
         | Problem::RackMissing { .. } => true,
 
         // Any topic may be in their texts.

@@ -120,7 +120,7 @@ fn of_cluster(problem: &Problem) -> Option<(Vec<i32>, String)> {
 /// Describes a problem of a broker's machine.
 fn of_broker(id: i32, problem: &Problem) -> Option<String> {
     Some(match problem {
-        Problem::Unknown | Problem::Retired => format!(
+        Problem::Unknown | Problem::Retired | Problem::RetiredNote => format!(
             "broker {id} reports a problem that this release does not know. Use the command line \
              of the broker's release"
         ),
@@ -201,11 +201,10 @@ fn of_records(id: i32, problem: &Problem) -> Option<String> {
         Problem::RecordsDiverged { report, .. } => {
             format!("on broker {id}, {report}")
         }
-        // A note: differing clocks can cause it too, and no command undoes a commit.
-        Problem::CommitDoubtful { partitions } => format!(
-            "in {}, broker {id} has committed a transaction that its producer may have aborted, \
-             because the restored copies may be from different times. Its log names the offset. \
-             Check those records before consumers read them. Its next start clears this note",
+        Problem::LogsUnassigned { partitions } => format!(
+            "broker {id} is no replica of {} any more, but keeps the records until all replicas are \
+             in sync and have read their logs without damage, and any upgrade is finished. If the \
+             only replica is damaged, add broker {id} again with `quipu cluster reassign`",
             some_named(partitions)
         ),
         Problem::LogsSetAside { paths } => {

@@ -11,7 +11,7 @@ use quipu_metadata::Metadata;
 use quipu_protocol::wire::Request as Api;
 use quipu_protocol::wire::messages::write_txn_markers::WriteTxnMarkersRequest;
 use quipu_replicas::Replicas;
-use quipu_step::peer::commit_details::CommitDetails;
+use quipu_step::peer::request_details::RequestDetails;
 use quipu_step::request_context::RequestContext;
 
 use crate::Coordinators;
@@ -61,7 +61,7 @@ impl Coordinators {
             Api::ListTransactions(request) => self.list_transactions(node, from, request),
             Api::TxnOffsetCommit(request) => self.txn_offset_commit(node, from, request),
             Api::WriteTxnMarkers(request) => {
-                self.write_txn_markers(node, from.to, request, &CommitDetails::default())
+                self.write_txn_markers(node, from.to, request, &RequestDetails::default())
             }
             _ => context.refuse_misrouted(),
         }
@@ -74,7 +74,7 @@ impl Coordinators {
         metadata: &Metadata,
         replicas: &mut Replicas,
         request: WriteTxnMarkersRequest,
-        details: &CommitDetails,
+        details: &RequestDetails,
     ) {
         let node = &mut Node { metadata, replicas, step: context.step };
         self.write_txn_markers(node, context.to, request, details);

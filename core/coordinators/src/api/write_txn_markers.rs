@@ -2,36 +2,34 @@
 //! the transaction's coordinator, or from an operator who ends a transaction that hangs.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use quipu_base::caller::ReplyTo;
 use quipu_log::replica::Role;
 use quipu_metadata::cache::state_topic::StateTopic;
-use quipu_protocol::ids::{LogId, ProducerId};
+use quipu_protocol::ids::{LogId, Offset, ProducerId};
 use quipu_protocol::producer_state::transactions::MarkerCheck;
 use quipu_protocol::record::commit_link::CommitLink;
 use quipu_protocol::record::control::{Marker, Outcome};
-use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 use quipu_replicas::CommitWait;
-use quipu_step::peer::commit_details::CommitDetails;
+use quipu_step::peer::request_details::RequestDetails;
 
 use crate::Coordinators;
 use crate::peer_requests::broker_requests::PATIENCE_MS;
-use crate::runtime::decisions;
 use crate::runtime::node::Node;
-use crate::runtime::stale_commits::{self, Mismatch};
+use crate::runtime::{decisions, foreign_transactions};
 
 /// A marker that is to be written to several partitions.
 struct MarkerOrder<'a> {
     marker: Marker,
     raises_epoch: bool,
     links: &'a BTreeMap<LogId, CommitLink>,
-    lasted: Option<&'a Range<Timestamp>>,
+    /// Where the transaction has begun, if another one of its producer may be open.
+    begins: Option<&'a BTreeMap<LogId, Offset>>,
 }
 
 impl Coordinators {
@@ -41,9 +39,10 @@ impl Coordinators {
         node: &mut Node,
         to: ReplyTo,
         request: WriteTxnMarkersRequest,
-        details: &CommitDetails,
+        details: &RequestDetails,
     ) {
         let links = BTreeMap::from_iter(details.links.iter().copied());
+        let begins = details.begins.clone().map(BTreeMap::from_iter);
 
         let mut response = WriteTxnMarkersResponse::default();
         let mut logs = Vec::new();
@@ -53,7 +52,7 @@ impl Coordinators {
                 marker: parse(&marker),
                 raises_epoch: marker.transaction_version >= 2,
                 links: &links,
-                lasted: details.lasted.as_ref(),
+                begins: begins.as_ref(),
             };
             let mut topics = Vec::new();
 
@@ -88,7 +87,7 @@ impl Coordinators {
         index: i32,
         order: &MarkerOrder,
     ) -> Result<LogId, ErrorCode> {
-        let MarkerOrder { marker, raises_epoch, links, lasted } = *order;
+        let MarkerOrder { marker, raises_epoch, links, begins } = *order;
         if marker.producer_id.0 < 0 || marker.producer_epoch < 0 {
             return Err(ErrorCode::INVALID_REQUEST);
         }
@@ -117,15 +116,17 @@ impl Coordinators {
             }
         }
 
-        let mismatch = lasted
-            .and_then(|lasted| stale_commits::mismatch(node, log, &marker, raises_epoch, lasted));
-        if let Some(mismatch) = mismatch {
-            node.step.warn(partition.line(format!("{partition}: {mismatch}")));
-
-            match mismatch {
-                Mismatch::Likely(_) => return Ok(log),
-                Mismatch::Possible(_) => self.doubtful_commits.insert(log),
-            };
+        let foreign = begins.and_then(|begins| {
+            let begins = begins.get(&log).copied();
+            foreign_transactions::open_since(node, log, &marker, raises_epoch, begins)
+        });
+        if let Some(first) = foreign {
+            node.step.warn(partition.line(format!(
+                "{partition}: the transaction at offset {first} stays open. Its coordinator seems \
+                 to end another one of that producer, because their logs are from different times. \
+                 Read its records, and end it with `quipu txn abort` or `quipu txn commit`"
+            )));
+            return Ok(log);
         }
 
         // Only the index of aborted transactions is built from the headers of markers.

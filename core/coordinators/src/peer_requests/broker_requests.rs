@@ -13,6 +13,7 @@ use quipu_protocol::wire::frame::{RequestHeader, encode_request};
 use quipu_protocol::wire::{Out, Request as Api};
 use quipu_step::peer::frames;
 use quipu_step::peer::message::{PeerMessage, RequestId};
+use quipu_step::peer::request_details::RequestDetails;
 use quipu_step::peer::seen_requests::{RequestNumber, SeenRequests};
 use quipu_step::pending_replies::ReceivedRequest;
 use quipu_step::step_context::StepContext;
@@ -92,12 +93,17 @@ impl BrokerRequests {
         node: &mut Node,
         to: BrokerId,
         api: &Api,
+        details: Option<RequestDetails>,
         purpose: RequestPurpose,
     ) -> Option<()> {
         let frame = encode(node.metadata, api)?;
 
         let id = self.await_response(node, to, purpose)?;
-        node.step.send(to, PeerMessage::Request { id, frame });
+        let message = match details {
+            Some(details) => PeerMessage::DetailedRequest { id, frame, details },
+            None => PeerMessage::Request { id, frame },
+        };
+        node.step.send(to, message);
         Some(())
     }
 

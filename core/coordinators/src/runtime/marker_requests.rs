@@ -7,10 +7,10 @@ use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
-use quipu_step::peer::commit_details::CommitDetails;
 use quipu_step::peer::message::{PeerMessage, RequestId};
+use quipu_step::peer::request_details::{DETAILS_LEVEL, RequestDetails};
 
-use crate::transaction::{Markers, Partitions, Verdict};
+use crate::transaction::{Markers, Partitions, Transactions, Verdict};
 
 /// Splits markers by the leaders of their partitions. Under `None` are the partitions without a
 /// leader. Deleted partitions are left out.
@@ -63,10 +63,22 @@ pub(crate) fn request(markers: &Markers, coordinator_epoch: i32) -> WriteTxnMark
     WriteTxnMarkersRequest { markers: vec![marker] }
 }
 
-/// Returns the oldest kind of message that carries an encoded request with these details.
-pub(crate) fn message(id: RequestId, frame: Vec<u8>, details: CommitDetails) -> PeerMessage {
-    if details.lasted.is_some() {
-        PeerMessage::DetailedMarkers { id, frame, details }
+/// Returns the oldest kind of message that carries encoded markers with these details.
+pub(crate) fn message(
+    metadata: &Metadata,
+    transactions: &Transactions,
+    markers: &Markers,
+    id: RequestId,
+    frame: Vec<u8>,
+    details: RequestDetails,
+) -> PeerMessage {
+    let is_doubted = details.begins.is_some();
+
+    if is_doubted && metadata.image().level() >= DETAILS_LEVEL {
+        PeerMessage::DetailedRequest { id, frame, details }
+    } else if is_doubted && markers.verdict == Verdict::Commit {
+        let lasted = transactions.ending(markers).map(|(lasted, _)| lasted);
+        PeerMessage::DoubtedMarkers { id, frame, links: details.links, lasted }
     } else if details.links.is_empty() {
         PeerMessage::Request { id, frame }
     } else {

@@ -5,13 +5,13 @@ use quipu_base::topic_names;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_protocol::ids::{BrokerId, LogId, Offset, ProducerId};
 use quipu_protocol::wire::{ErrorCode, Request, Response};
-use quipu_step::peer::commit_details::CommitDetails;
+use quipu_step::peer::request_details::RequestDetails;
 
 use crate::Coordinators;
 use crate::peer_requests::broker_requests::{self, RequestPurpose};
 use crate::runtime::concurrent_transactions::TransactionRequest;
 use crate::runtime::node::{Node, Requester};
-use crate::runtime::{commit_links, marker_requests, producer_ids, stale_commits};
+use crate::runtime::{commit_links, foreign_transactions, marker_requests, producer_ids};
 use crate::transaction::{Id, Markers, Outcome, Partitions};
 
 /// The most requests that are answered in one wake because they have waited long enough.
@@ -219,11 +219,11 @@ impl Coordinators {
         }
 
         let links = commit_links::of(node.metadata, &self.transactions, markers);
-        let lasted = stale_commits::lasted(node.metadata, &self.transactions, markers);
+        let begins = foreign_transactions::begins(node.metadata, &self.transactions, markers);
 
         for (leader, partitions) in by_leader {
             let links = commit_links::among(node.metadata, &links, &partitions);
-            let details = CommitDetails { links, lasted: lasted.clone() };
+            let details = RequestDetails { links, begins: begins.clone(), log_ends: Vec::new() };
             let part = Markers { partitions, ..markers.clone() };
             let sent = leader
                 .and_then(|to| self.send_markers_to(node, to, &part, coordinator_epoch, details));
@@ -241,14 +241,22 @@ impl Coordinators {
         leader: BrokerId,
         markers: &Markers,
         coordinator_epoch: i32,
-        details: CommitDetails,
+        details: RequestDetails,
     ) -> Option<()> {
         let request = marker_requests::request(markers, coordinator_epoch).into();
         let frame = broker_requests::encode(node.metadata, &request)?;
         let purpose = RequestPurpose::Markers(markers.clone());
         let id = self.requests.await_response(node, leader, purpose)?;
 
-        node.step.send(leader, marker_requests::message(id, frame, details));
+        let message = marker_requests::message(
+            node.metadata,
+            &self.transactions,
+            markers,
+            id,
+            frame,
+            details,
+        );
+        node.step.send(leader, message);
         Some(())
     }
 

@@ -4,10 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_metadata::cluster::api_error::ApiError;
-use quipu_protocol::ids::{Offset, ProducerId};
+use quipu_protocol::ids::{LogId, Offset, ProducerId};
 use quipu_protocol::producer_state::Admission;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::record::BatchHeader;
@@ -20,12 +21,14 @@ use quipu_protocol::wire::{ErrorCode, Request as Api, Response};
 use quipu_replicas::{Refusals, Replicas};
 use quipu_step::authorization::refusals::refusal;
 use quipu_step::interface::Produce;
+use quipu_step::peer::request_details::{DETAILS_LEVEL, RequestDetails};
 use quipu_step::request_context::RequestContext;
 
 use crate::Coordinators;
 use crate::peer_requests::broker_requests::RequestPurpose;
 use crate::runtime::node::{Node, Requester};
 use crate::runtime::unverified_writes::{TopicPartition, TransactionCheck, TxnWrite, Verification};
+use crate::transaction::Producer;
 
 /// The longest time to wait before the coordinator is asked again while it ends the producer's
 /// previous transaction (Kafka: `add.partitions.to.txn.retry.backoff.ms`). The first times are
@@ -111,16 +114,38 @@ impl Coordinators {
         };
 
         let id = write.transactional_id().to_owned();
-        let request =
-            request(id.clone(), &question, !write.requester().version_flags.txn_adds_partitions);
+        let verify_only = !write.requester().version_flags.txn_adds_partitions;
+        let request = request(id.clone(), &question, verify_only);
+        let needs_offsets = verify_only && node.metadata.image().level() >= DETAILS_LEVEL;
+        let details = needs_offsets
+            .then(|| RequestDetails { log_ends: log_ends(node, &question), ..Default::default() });
         self.unverified.wait(write, question, attempts);
 
         let coordinator = self.coordinator_of(node.metadata, StateTopic::Transactions, &id);
         let purpose = RequestPurpose::Verify(id.clone());
-        let sent = coordinator.and_then(|to| self.requests.ask_broker(node, to, &request, purpose));
+        let sent = coordinator
+            .and_then(|to| self.requests.ask_broker(node, to, &request, details, purpose));
 
         if sent.is_none() {
             self.write_verified(node, &id, None);
+        }
+    }
+
+    /// Notes where a transaction begins in the partitions whose leader asks for a verification.
+    pub fn note_log_ends(
+        &mut self,
+        metadata: &Metadata,
+        request: &AddPartitionsToTxnRequest,
+        log_ends: &[(LogId, OffsetAndEpoch)],
+    ) {
+        let [asked] = &request.transactions[..] else { return };
+        let producer = Producer { id: ProducerId(asked.producer_id), epoch: asked.producer_epoch };
+
+        for (log, end) in log_ends {
+            if let Some(topic) = metadata.image().topic_by_id(log.topic) {
+                let place = (topic.name.clone(), log.partition);
+                self.transactions.note_begin(&asked.transactional_id, producer, place, *end);
+            }
         }
     }
 
@@ -260,6 +285,21 @@ fn question_about_records(node: &Node, produce: &Produce) -> Option<TransactionC
     }
 
     Some(TransactionCheck { producer: producer?, partitions })
+}
+
+/// Returns the lowest offset that the transaction of a question can have in each of its partitions.
+fn log_ends(node: &Node, question: &TransactionCheck) -> Vec<(LogId, OffsetAndEpoch)> {
+    let of_partition = |(topic, index): &TopicPartition| {
+        let log = node.metadata.log_of(topic, *index).ok()?;
+        let replica = node.replicas.usable(node.metadata, log).ok()?;
+
+        // Each commit of offsets is verified, also if its transaction is open already.
+        let open = replica.log.producers().transactions().open_of(question.producer.0);
+        let end = open.map_or(replica.log.end(), |open| open.first_offset);
+        Some((log, OffsetAndEpoch { epoch: replica.epoch, end }))
+    };
+
+    question.partitions.keys().filter_map(of_partition).collect()
 }
 
 /// Returns the headers of all valid batches in a request, with their partitions.

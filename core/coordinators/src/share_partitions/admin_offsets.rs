@@ -120,7 +120,7 @@ impl Coordinators {
             Some(OffsetStage::Ends(leader, logs)) if !is_late => {
                 let request = list_ends(node.metadata, &logs).into();
                 let purpose = RequestPurpose::ShareLag(number);
-                self.requests.ask_broker(node, leader, &request, purpose).is_some()
+                self.requests.ask_broker(node, leader, &request, None, purpose).is_some()
             }
             Some(OffsetStage::Ends(..)) | None => {
                 let waiting = self.shares.offset_requests.remove(&number).expect("it waits");

@@ -10,7 +10,7 @@ use quipu_protocol::wire::Response;
 
 use super::config::TransactionConfig;
 use super::records::{Id, stored};
-use super::shard::{Alarm, Ending, Markers};
+use super::shard::{Alarm, Begins, Ending, Markers};
 use super::state::{EndedBy, Producer, Transaction, Verdict};
 use crate::coordinator::timers::Alarms;
 use crate::coordinator::{Answer, Decision};
@@ -46,6 +46,7 @@ pub(crate) struct ShardContext<'a> {
     pub transactions: &'a BTreeMap<Id, Transaction>,
     pub alarms: &'a mut Alarms<Alarm>,
     pub endings: &'a mut BTreeMap<Id, Ending>,
+    pub begins: &'a mut BTreeMap<Id, Begins>,
     /// The number of the last transaction that ended here.
     pub ended: &'a mut u64,
     pub out: &'a mut Outcome,
@@ -83,7 +84,19 @@ impl ShardContext<'_> {
         by: EndedBy,
         next_id: Option<ProducerId>,
     ) -> Transaction {
-        let next = self.transactions[id].ended(verdict, by, next_id, self.now.wall);
+        let mut next = self.transactions[id].ended(verdict, by, next_id, self.now.wall);
+
+        if let Some(begins) = self.begins.remove(id) {
+            let of =
+                |(topic, index): (&str, i32)| Some(begins.get(&(topic.to_owned(), index))?.end);
+            next.begins = next.each_partition().map(of).collect();
+
+            // The partitions were accepted by the size of their record without the offsets.
+            if stored(id, &next).bytes() > self.config.max_record_bytes() {
+                next.begins.clear();
+            }
+        }
+
         self.store(id, &next);
         next
     }

@@ -4,7 +4,8 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use quipu_protocol::ids::{ConnId, ProducerId};
+use quipu_log::replica::divergence::OffsetAndEpoch;
+use quipu_protocol::ids::{ConnId, Offset, ProducerId};
 use quipu_protocol::time::{Instant, Now, Timestamp};
 use quipu_protocol::wire::ErrorCode;
 
@@ -13,7 +14,7 @@ use super::context::{Outcome, ShardContext};
 use super::producer_id_waits::WaitingRequest;
 use super::records::Id;
 use super::shard::{Alarm, Markers, Shard};
-use super::state::{Partitions, Status};
+use super::state::{Partitions, Producer, Status};
 use super::timers::resume;
 use crate::coordinator::{Answer, Coordinator, Decision, ShardLogs, Shards, TopicView};
 
@@ -119,6 +120,37 @@ impl Transactions {
         Some((known.started.unwrap_or(known.updated)..known.updated, &known.partitions))
     }
 
+    /// Notes a leader's report of where an ongoing transaction begins in its partition. A write that
+    /// is lost with its leader is verified again, so the newest report counts.
+    pub(crate) fn note_begin(
+        &mut self,
+        id: &str,
+        producer: Producer,
+        place: (String, i32),
+        begin: OffsetAndEpoch,
+    ) {
+        let shard = self.shards.state_mut(self.shards.shard_of(id));
+        let Some((id, known)) = shard.transactions.get_key_value(id) else { return };
+        let has_partition = known.partitions.get(&place.0).is_some_and(|it| it.contains(&place.1));
+
+        if known.status == Status::Ongoing && known.producer == producer && has_partition {
+            let newest = shard.begins.entry(id.clone()).or_default().entry(place).or_insert(begin);
+            *newest = begin.max(*newest);
+        }
+    }
+
+    /// Returns where the transaction that markers end has begun in its partitions, as far as its
+    /// decision has that.
+    pub(crate) fn begins(&self, markers: &Markers) -> impl Iterator<Item = (&str, i32, Offset)> {
+        let shard = (markers.shard < self.shards.count()).then(|| self.shards.state(markers.shard));
+        let known = shard.and_then(|shard| shard.transactions.get(&markers.transactional_id));
+
+        known.into_iter().flat_map(|known| {
+            let all = known.each_partition().zip(&known.begins);
+            all.filter_map(|((topic, index), begin)| Some((topic, index, (*begin)?)))
+        })
+    }
+
     /// Returns when [`Transactions::on_wake`] must be called next.
     pub fn next_deadline(&self) -> Option<Instant> {
         self.shards.next_deadline(|shard| shard.alarms.next())
@@ -175,8 +207,8 @@ impl Transactions {
         out: &'a mut Outcome,
     ) -> ShardContext<'a> {
         let Transactions { config, shards, ended, .. } = self;
-        let Shard { transactions, alarms, endings, .. } = shards.state_mut(shard);
-        ShardContext { now, config, shard, transactions, alarms, endings, ended, out }
+        let Shard { transactions, alarms, endings, begins, .. } = shards.state_mut(shard);
+        ShardContext { now, config, shard, transactions, alarms, endings, begins, ended, out }
     }
 
     /// Counts the records of an outcome. They must be applied before the next input.

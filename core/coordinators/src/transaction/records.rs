@@ -22,6 +22,8 @@ const FIRST_FLEXIBLE: i16 = 1;
 const PREVIOUS_PRODUCER_ID: u32 = 0;
 const NEXT_PRODUCER_ID: u32 = 1;
 const TRANSACTION_VERSION: u32 = 2;
+/// Quipu's own tag, with `Transaction::begins` as postcard. Kafka's tools and 1.0.0 skip it.
+const BEGINS: u32 = 10_000;
 
 /// Returns the record that stores a new state.
 pub(crate) fn stored(id: &str, value: &Transaction) -> CoordinatorRecord {
@@ -41,7 +43,9 @@ pub(crate) fn stored(id: &str, value: &Transaction) -> CoordinatorRecord {
     w.i64(value.started.map_or(-1, |t| t.0));
     let ids = [(PREVIOUS_PRODUCER_ID, value.previous_id), (NEXT_PRODUCER_ID, value.next_id)];
     let ids: Vec<_> = ids.into_iter().filter_map(|(tag, id)| Some((tag, id?))).collect();
-    w.varint(ids.len() as u32 + u32::from(value.version != 0));
+    w.varint(
+        ids.len() as u32 + u32::from(value.version != 0) + u32::from(!value.begins.is_empty()),
+    );
 
     for (tag, id) in ids {
         w.tagged(tag, &id.0.to_be_bytes());
@@ -49,6 +53,9 @@ pub(crate) fn stored(id: &str, value: &Transaction) -> CoordinatorRecord {
 
     if value.version != 0 {
         w.tagged(TRANSACTION_VERSION, &value.version.to_be_bytes());
+    }
+    if !value.begins.is_empty() {
+        w.tagged(BEGINS, &postcard::to_stdvec(&value.begins).expect("plain values always encode"));
     }
     CoordinatorRecord { key: key(id), value: Some(w.done()) }
 }
@@ -80,12 +87,14 @@ pub(crate) fn read(bytes: &Bytes) -> Result<Transaction, Unreadable> {
     let mut previous_id = None;
     let mut next_id = None;
     let mut version = 0;
+    let mut begins = Vec::new();
 
     r.tags(|tag, field| {
         match tag {
             PREVIOUS_PRODUCER_ID => previous_id = producer_id(field.i64()?),
             NEXT_PRODUCER_ID => next_id = producer_id(field.i64()?),
             TRANSACTION_VERSION => version = field.i16()?,
+            BEGINS => begins = field.postcard()?,
             _ => {}
         }
         Ok(())
@@ -106,6 +115,7 @@ pub(crate) fn read(bytes: &Bytes) -> Result<Transaction, Unreadable> {
         updated,
         started,
         version,
+        begins,
     })
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_protocol::ids::{Offset, ProducerId};
 
 use super::records;
@@ -56,6 +57,9 @@ pub(crate) struct Ending {
     pub failed: Partitions,
 }
 
+/// Where a transaction begins in its partitions, as their newest leaders have reported it.
+pub(crate) type Begins = BTreeMap<(String, i32), OffsetAndEpoch>;
+
 /// The state of one shard. `transactions` is hard state: only records change it.
 #[derive(Debug, Default)]
 pub(crate) struct Shard {
@@ -65,6 +69,8 @@ pub(crate) struct Shard {
     pub alarms: Alarms<Alarm>,
     /// The markers of the transactions that are ending.
     pub endings: BTreeMap<Id, Ending>,
+    /// The reports about ongoing transactions. Only a decision stores them.
+    pub begins: BTreeMap<Id, Begins>,
     /// The last id that was resumed after loading.
     pub resumed: Option<Id>,
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use quipu_protocol::ids::ProducerId;
+use quipu_protocol::ids::{Offset, ProducerId};
 use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::ErrorCode;
 
@@ -126,6 +126,9 @@ pub(crate) struct Transaction {
     /// The transaction version by which the transaction runs or ended. From 2 on, the producer
     /// continues in a new epoch after each transaction.
     pub version: i16,
+    /// While it ends: the lowest offset that its records can have in each of `partitions`, in their
+    /// order. It is empty if none is known.
+    pub begins: Vec<Option<Offset>>,
 }
 
 impl Transaction {
@@ -148,7 +151,15 @@ impl Transaction {
             updated: now,
             started: None,
             version: 0,
+            begins: Vec::new(),
         }
+    }
+
+    /// Returns its partitions, in order.
+    pub(crate) fn each_partition(&self) -> impl Iterator<Item = (&str, i32)> {
+        self.partitions
+            .iter()
+            .flat_map(|(topic, all)| all.iter().map(|index| (topic.as_str(), *index)))
     }
 
     /// Returns the producer that may use the transactional id now. While a transaction ends, this
@@ -217,6 +228,7 @@ impl Transaction {
             updated: now,
             started: if ongoing { self.started } else { Some(now) },
             version,
+            begins: Vec::new(),
             ..*self
         }
     }
@@ -242,6 +254,7 @@ impl Transaction {
             // A fenced producer must not be taken for one that retries, so the version says that it
             // did not end the transaction with a new epoch for itself.
             version: if by == EndedBy::ProducerWithBump { 2 } else { 0 },
+            begins: Vec::new(),
             ..*self
         };
 
@@ -261,6 +274,7 @@ impl Transaction {
             status: Status::Complete(verdict),
             partitions: Partitions::new(),
             updated: now,
+            begins: Vec::new(),
             ..*self
         }
     }

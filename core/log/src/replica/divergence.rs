@@ -48,11 +48,13 @@ pub fn diverging_epoch(
 }
 
 /// Returns the end of the last records that two logs both have, or `None` if they have none in
-/// common. Logs that have the same epoch at an offset are equal up to it.
-pub fn common_end(one: &Log, other: &Log) -> Option<Offset> {
+/// common. `one` has the [`epoch_ranges`] of the first. Logs that have the same epoch at an offset are equal up to it.
+pub fn common_end(
+    one: impl Iterator<Item = (LeaderEpoch, Range<Offset>)>,
+    other: &Log,
+) -> Option<Offset> {
     let theirs: BTreeMap<LeaderEpoch, Range<Offset>> = epoch_ranges(other).collect();
-
-    let in_common = epoch_ranges(one).filter_map(|(epoch, ours)| {
+    let in_common = one.filter_map(|(epoch, ours)| {
         let theirs = theirs.get(&epoch)?;
         let end = ours.end.min(theirs.end);
 
@@ -62,7 +64,7 @@ pub fn common_end(one: &Log, other: &Log) -> Option<Offset> {
 }
 
 /// Returns the offsets of each epoch of a log, in order.
-fn epoch_ranges(log: &Log) -> impl Iterator<Item = (LeaderEpoch, Range<Offset>)> {
+pub fn epoch_ranges(log: &Log) -> impl Iterator<Item = (LeaderEpoch, Range<Offset>)> {
     let starts = log.epochs().newest(usize::MAX);
     let ends = starts.iter().skip(1).map(|next| next.start).chain([log.end()]);
 

@@ -269,7 +269,7 @@ fn replayed(
 
     metadata.enter(Phase::Starting);
     metadata.replayed_to(replicas.metadata_log().end());
-    replicas.metadata_replayed(metadata, step);
+    replicas.metadata_replayed(metadata);
 
     // Other nodes may refuse the static keystore, and only they can tell how much of the log is
     // committed.

@@ -116,7 +116,10 @@ pub fn elect_leaderless(view: &ControllerView<'_>, limit: usize) -> Vec<Metadata
 /// without them from now on. `view` must have the new configs. Append the records in the same
 /// batch, after those that change the configs.
 pub fn settle_eligible(view: &ControllerView<'_>) -> Vec<MetadataRecord> {
-    let held = view.image.partitions().filter(|(.., state)| !state.elr.is_empty());
+    // A controller of 1.0.0 leaves a cancelled replica both added and removed, until it is checked.
+    let is_cancelled = |it: &PartitionState| it.adding.iter().any(|b| it.removing.contains(b));
+    let held = view.image.partitions().filter(|(.., it)| !it.elr.is_empty() || is_cancelled(it));
+
     held.filter_map(|place| view.change(place, Target::of(place.2), None)).collect()
 }
 

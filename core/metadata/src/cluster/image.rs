@@ -218,11 +218,8 @@ impl MetadataImage {
         if self.level >= RUNS_LEVEL {
             self.keep_holder(log, &before, &after);
         }
-        if self.level >= SAFEGUARDS_LEVEL {
-            self.safeguards.partition_changed(log, &after);
-            if unclean {
-                self.may_have_lost_records(log);
-            }
+        if self.level >= SAFEGUARDS_LEVEL && unclean {
+            self.may_have_lost_records(log);
         }
     }
 

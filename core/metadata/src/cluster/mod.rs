@@ -40,6 +40,7 @@ pub(crate) mod restored_image;
 pub mod safeguards;
 pub mod snapshot;
 pub mod topics;
+pub mod unassigned_logs;
 pub mod view;
 mod voter_changes;
 

@@ -146,19 +146,9 @@ impl PartitionState {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// Returns whether a reassignment leaves fewer copies than it has: see [`lowers_factor`].
+    /// Returns whether a reassignment only removes replicas.
     pub fn is_lowering_factor(&self) -> bool {
         lowers_factor(&self.adding, &self.removing)
-    }
-
-    /// Returns the replicas that must read their logs before others are removed. A cancelled
-    /// reassignment does not wait for those that are out of sync.
-    pub fn replicas_to_check(&self) -> Vec<BrokerId> {
-        let is_cancelled = self.removing == self.adding;
-        let mut staying = self.target_replicas();
-
-        staying.retain(|b| !is_cancelled || self.isr.contains(b));
-        staying
     }
 
     /// Returns the replicas without those that a reassignment adds. A cancelled reassignment
@@ -188,12 +178,9 @@ impl PartitionState {
     }
 }
 
-/// Returns whether a reassignment only removes replicas, or removes one that it has added before it
-/// was cancelled or replaced.
+/// Returns whether a reassignment only removes replicas.
 pub fn lowers_factor(adding: &[BrokerId], removing: &[BrokerId]) -> bool {
-    let drops_new_copy = adding.iter().any(|b| removing.contains(b));
-
-    drops_new_copy || adding.is_empty() && !removing.is_empty()
+    adding.is_empty() && !removing.is_empty()
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //! `ReplicationControlManager.alterPartitionReassignment`, `PartitionReassignmentReplicas`,
 //! `PartitionReassignmentRevert`).
 
-use quipu_protocol::ids::{BrokerId, LogId};
+use quipu_protocol::ids::BrokerId;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::error::ErrorCode;
 
@@ -28,7 +28,7 @@ pub struct Reassignment {
 /// Decides a reassignment. Returns `None` if there is nothing to do.
 ///
 /// A reassignment replaces an earlier one in progress. Replicas that only the earlier one was
-/// adding are removed at once, unless they are in sync. Cancelling returns to the replicas from
+/// adding are removed at once. Cancelling returns to the replicas from
 /// before the first reassignment. A replica with all records is not removed if only replicas on
 /// `silent` brokers would remain in sync, or if an election may need it.
 pub fn reassign(
@@ -46,7 +46,7 @@ pub fn reassign(
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     };
 
-    let (topic, partition, state) = place;
+    let (.., state) = place;
     let target = match &asked.replicas {
         None => call_off(state)?,
         Some(replicas) => set_out(view, state, replicas, factor_may_change)?,
@@ -89,25 +89,7 @@ pub fn reassign(
         }
     }
 
-    let behind = view.image.safeguards().once_in_sync(LogId { topic: topic.id, partition });
-    let behind = behind.filter(|b| !state.isr.contains(b));
-    let dropped: Vec<BrokerId> =
-        state.isr.iter().copied().chain(behind).filter(|b| !left(b)).collect();
-    if dropped.is_empty() {
-        return Ok(record);
-    }
-    Ok(view.change(place, keep_until_checked(target, state, &dropped), None))
-}
-
-/// Keeps the new replicas that have been in sync until the others are known to be intact. They
-/// are both added and removed, so they belong neither to the original replicas nor to the wanted.
-fn keep_until_checked(mut target: Target, state: &PartitionState, dropped: &[BrokerId]) -> Target {
-    for list in [&mut target.replicas, &mut target.adding, &mut target.removing] {
-        list.extend(dropped);
-    }
-
-    target.isr.extend(dropped.iter().filter(|broker| state.isr.contains(broker)));
-    target
+    Ok(record)
 }
 
 /// Cancels a reassignment and returns to the original replicas.

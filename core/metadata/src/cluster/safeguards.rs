@@ -6,7 +6,6 @@ use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, ProducerId, TopicId};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::cluster_settings::ClusterSettings;
-use crate::cluster::partition::PartitionState;
 use crate::cluster::regrowth::Regrowth;
 
 /// The most deleted topics that are remembered. The log of an older one is set aside.
@@ -23,8 +22,8 @@ pub struct Safeguards {
     pub settings: ClusterSettings,
     /// The epoch in which a comparison last elected a leader that may lack committed records.
     pub(super) doubted_leaders: BTreeMap<LogId, LeaderEpoch>,
-    /// The replicas that reassignments under way are adding, as far as they have been in sync.
-    once_in_sync: BTreeMap<LogId, BTreeSet<BrokerId>>,
+    /// Only 1.0.0 uses this. It keeps the layout of snapshots.
+    unused: BTreeMap<LogId, BTreeSet<BrokerId>>,
     /// The replicas and voters that the cluster has yet to get.
     pub regrowth: Regrowth,
     /// The lowest epoch of a new leader since the cluster last went on with copies, or 0.
@@ -40,24 +39,7 @@ impl Safeguards {
         }
         self.deleted_topics.push_back(topic);
         self.doubted_leaders.retain(|log, _| log.topic != topic);
-        self.once_in_sync.retain(|log, _| log.topic != topic);
         self.regrowth.reached(Some(topic));
-    }
-
-    pub(super) fn partition_changed(&mut self, log: LogId, state: &PartitionState) {
-        let before = self.once_in_sync.remove(&log).unwrap_or_default();
-        let has_been = |broker: &BrokerId| state.isr.contains(broker) || before.contains(broker);
-        let after: BTreeSet<BrokerId> = state.adding.iter().copied().filter(has_been).collect();
-
-        if !after.is_empty() {
-            self.once_in_sync.insert(log, after);
-        }
-    }
-
-    /// Returns the new replicas of a partition that have been in sync. Even if they have fallen
-    /// behind since, they may have the only intact copy of a record.
-    pub(super) fn once_in_sync(&self, log: LogId) -> impl Iterator<Item = BrokerId> + '_ {
-        self.once_in_sync.get(&log).into_iter().flatten().copied()
     }
 
     /// Returns the epoch in which a comparison last elected a leader that may lack committed

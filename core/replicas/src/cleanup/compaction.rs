@@ -128,7 +128,8 @@ impl Replicas {
             partition.compaction.rounds_left_out = rounds;
             return;
         }
-        if partition.is_offline() || partition.copy.is_some() {
+        if partition.is_offline() || partition.copy.is_some() || self.unassigned.contains_key(&log)
+        {
             return;
         }
 

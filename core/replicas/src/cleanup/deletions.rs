@@ -31,7 +31,7 @@ pub(crate) enum Deletion {
     DiskReplaced,
     /// The committed metadata has deleted their topic.
     TopicDeleted,
-    /// A committed decision that is newer than they are has given the partition to other brokers.
+    /// The partition has other replicas, which have confirmed that they have these records intact.
     Reassigned,
 }
 

@@ -2,10 +2,11 @@
 
 pub(crate) mod checkpoints;
 pub(crate) mod clock_steps;
+pub(crate) mod collector;
 pub(crate) mod compaction;
 pub(crate) mod compaction_reports;
+pub(crate) mod confirmations;
 pub(crate) mod deletions;
 pub(crate) mod kept_records;
-pub(crate) mod log_removal;
 pub(crate) mod log_start;
-pub(crate) mod stray_logs;
+pub(crate) mod unassigned;

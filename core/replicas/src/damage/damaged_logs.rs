@@ -33,7 +33,7 @@ impl Replicas {
         };
         let damaged = self.partitions.values().filter(is_damaged).map(|it| it.log.id());
 
-        damaged.filter(|log| self.dir_of(*log).is_online())
+        damaged.filter(|log| self.dir_of(*log).is_online() && !self.unassigned.contains_key(log))
     }
 
     /// Returns whether a log is in use, and has no known damage that another replica could repair.

@@ -25,7 +25,6 @@ use quipu_storage::{kept, names};
 
 use crate::Replicas;
 use crate::cleanup::kept_records;
-use crate::cleanup::log_removal::Contents;
 use crate::damage::loss_ledger::Loss;
 use crate::damage::truncation_reports;
 
@@ -60,7 +59,7 @@ impl Replicas {
         };
 
         let to = partition.log.end();
-        let doubt = if Contents::of(partition).may_be_left_behind(metadata.image(), log) {
+        let doubt = if partition.may_be_left_behind(metadata.image()) {
             Some(LEFT_BEHIND)
         } else {
             has_restarted_leader(metadata, log, partition.appended_at).then_some(UNLESS_LOST)
@@ -102,7 +101,7 @@ impl Replicas {
     ) {
         let Some(partition) = self.partitions.get(&log) else { return };
 
-        if Contents::of(partition).may_be_left_behind(metadata.image(), log) {
+        if partition.may_be_left_behind(metadata.image()) {
             let meaning = "The leader may have some of them: the logs could not be compared";
             self.keep_tail(step, log, partition.log.start(), Acknowledged::Perhaps(meaning));
         }
@@ -119,9 +118,9 @@ impl Replicas {
         let Some(partition) = self.partitions.get(&log) else { return };
         let Some(old) = partition.copy.as_ref().and_then(LogCopy::outdated) else { return };
 
-        let is_left_behind = Contents::of(partition).may_be_left_behind(metadata.image(), log);
+        let is_left_behind = partition.may_be_left_behind(metadata.image());
         let has_expired = old.end() <= partition.log.start() && !is_left_behind;
-        let common_end = divergence::common_end(old, &partition.log);
+        let common_end = divergence::common_end(divergence::epoch_ranges(old), &partition.log);
         let from = common_end.unwrap_or(old.start());
         let to = old.end();
         let high = old.high_watermark();

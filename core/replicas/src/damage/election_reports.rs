@@ -28,7 +28,7 @@ impl Replicas {
         replica.truncated.partition_changed(&mut self.losses, me, state, &replica.log);
 
         // A replica gets back into the ISR by an election or by catching up. Either shows that its log is complete.
-        let awaits_comparison = is_copy && state.leader.is_none();
+        let awaits_comparison = is_copy && state.leader.is_none() && state.replicas.contains(&me);
         if !state.elr.contains(&me) && !state.last_known_elr.contains(&me) && !awaits_comparison {
             replica.after_crash = None;
             if replica.stored_high_watermark.take().is_some() {
@@ -37,7 +37,7 @@ impl Replicas {
         }
 
         // After a recovery of the quorum, a sole replica on an older copy leads only by its report.
-        let is_compared = state.replicas.len() > 1 || is_copy;
+        let is_compared = (state.replicas.len() > 1 || is_copy) && state.replicas.contains(&me);
         replica.is_leaderless = is_compared && state.leader.is_none();
         if replica.is_leaderless {
             self.to_report.insert(log);

@@ -188,8 +188,8 @@ pub(crate) fn piece_read(
         }
     };
 
-    // A replica that is to stay must be read completely, so only the pass skips a segment of it.
-    let is_postponed = is_unread && replicas.scrubber.staying.contains_key(&log);
+    // An urgent log must be read completely, so only the pass skips a segment of it.
+    let is_postponed = is_unread && replicas.scrubber.urgent.contains_key(&log);
     let scrubber = &mut replicas.scrubber;
     let of_pass = scrubber.position.at.as_mut().filter(|(at, _)| *at == log).map(|(_, left)| left);
     let urgent = scrubber.urgent.get_mut(&log).filter(|_| !is_postponed);

@@ -6,6 +6,7 @@
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::phase::Phase;
+use quipu_metadata::cluster::partition::PartitionState;
 use quipu_protocol::ids::LogId;
 use quipu_protocol::time::Instant;
 use quipu_step::peer::message::{HAND_OVER_REPEAT_MS, HandOver, ToController};
@@ -63,8 +64,10 @@ pub(crate) fn ask_for_hand_over(metadata: &Metadata, replicas: &mut Replicas, no
 /// Asks the active controller to replace this broker where its log is damaged. This is repeated
 /// with each heartbeat until it is done.
 pub(crate) fn ask_to_be_replaced(metadata: &Metadata, replicas: &mut Replicas) {
+    let is_shared =
+        |it: &&PartitionState| it.replicas.len() > 1 && it.replicas.contains(&metadata.me());
     let request = |log: &LogId| {
-        let state = metadata.image().partition(*log).filter(|state| state.replicas.len() > 1)?;
+        let state = metadata.image().partition(*log).filter(is_shared)?;
         let replica =
             replicas.partitions.get(log).filter(|it| it.condition.awaits_replacement())?;
 

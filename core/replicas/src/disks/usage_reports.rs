@@ -41,7 +41,10 @@ fn disk_usage(replicas: &Replicas) -> DiskUsage {
         usage.used_bytes = usage.used_bytes.saturating_add(dir.total.saturating_sub(dir.free));
         usage.total_bytes = usage.total_bytes.saturating_add(dir.total);
     }
-    usage
+
+    // The balancer must not make room a second time for the logs that have just moved away.
+    let leaving = replicas.unassigned.keys().map(|log| replicas[*log].log.segments().bytes());
+    DiskUsage { used_bytes: usage.used_bytes.saturating_sub(leaving.sum()), ..usage }
 }
 
 /// Sends the part of a report that is about these logs.

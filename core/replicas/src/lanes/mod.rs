@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use quipu_protocol::ids::{LaneId, LogDirId, LogId, Offset, WriteSequence};
 use quipu_step::step_context::StepContext;
 use quipu_storage::lanes::{FIRST_LANE, LaneLayout};
-use quipu_storage::ops::{StateFile, StoreOp};
+use quipu_storage::ops::StoreOp;
 
 use crate::cleanup::deletions::Deletion;
 use crate::disks::placements::Placements;
@@ -103,8 +103,6 @@ impl Lanes {
     /// Returns the lane of an operation that concerns no log.
     fn of_broker_op(&self, op: &StoreOp) -> LaneId {
         match op {
-            // It must be on disk before the metadata that follows it.
-            StoreOp::Remember(StateFile::UnreviewedLogs, _) => self.layout.metadata(),
             StoreOp::HighWatermarks { .. } | StoreOp::Remember(..) => FIRST_LANE,
             StoreOp::Election { .. } | StoreOp::Directory { .. } | StoreOp::Place(_) => {
                 self.layout.metadata()

@@ -15,8 +15,7 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::ops::RecoveredLog;
 
 use crate::Replicas;
-use crate::cleanup::deletions::Deletion;
-use crate::disks::{log_placement, moves};
+use crate::disks::moves;
 use crate::tiered::purpose;
 
 /// A log whose topic is deleted.
@@ -43,13 +42,6 @@ impl Replicas {
     /// Returns the logs of deleted topics that still have their files.
     pub fn deleted_logs(&self) -> &BTreeMap<LogId, DeletedLog> {
         &self.deleted
-    }
-
-    /// Removes the files of such a log.
-    pub fn remove_deleted(&mut self, step: &mut StepContext, log: LogId) {
-        if self.deleted.remove(&log).is_some() {
-            log_placement::take_out(self, step, Deletion::TopicDeleted.of(log));
-        }
     }
 
     /// Returns whether the disk of a log refuses producers for lack of space.

@@ -2,8 +2,8 @@
 //! handles it.
 
 use quipu_protocol::ids::BrokerId;
-use quipu_step::peer::commit_details::CommitDetails;
 use quipu_step::peer::message::{Channel, Origin, PeerMessage};
+use quipu_step::peer::request_details::RequestDetails;
 use quipu_step::pending_replies::ReceivedRequest;
 use quipu_step::step_context::StepContext;
 
@@ -67,6 +67,13 @@ impl Router {
                 replicas.follower_fetches(metadata, step, from, &fetch)
             }
             PeerMessage::ReplicaFlushed(flushed) => replicas.follower_flushed(step, from, &flushed),
+            PeerMessage::MayRemove(run, asked_at, questions) => {
+                replicas.confirm_logs(metadata, step, (from, run), asked_at, questions)
+            }
+            PeerMessage::Confirmations(run, ..) if run != metadata.run() => {}
+            PeerMessage::Confirmations(_, asked_at, confirmations) => {
+                replicas.logs_confirmed(metadata, step, from, asked_at, confirmations)
+            }
             PeerMessage::ReplicaAnswer(answer) => {
                 replicas.leader_answers(metadata, step, from, answer, Vec::new())
             }
@@ -85,12 +92,21 @@ impl Router {
                 self.serve_forwarded(step, from, id, frame, origin)
             }
             PeerMessage::Request { id, frame } => {
-                self.serve_broker(step, from, id, frame, &CommitDetails::default())
+                self.serve_broker(step, from, id, frame, &RequestDetails::default())
             }
-            PeerMessage::LinkedMarkers { id, frame, links } => {
-                self.serve_broker(step, from, id, frame, &CommitDetails { links, lasted: None })
+            PeerMessage::LinkedMarkers { id, frame, links } => self.serve_broker(
+                step,
+                from,
+                id,
+                frame,
+                &RequestDetails { links, ..Default::default() },
+            ),
+            PeerMessage::DoubtedMarkers { id, frame, links, .. } => {
+                let details =
+                    RequestDetails { links, begins: Some(Vec::new()), ..Default::default() };
+                self.serve_broker(step, from, id, frame, &details)
             }
-            PeerMessage::DetailedMarkers { id, frame, details } => {
+            PeerMessage::DetailedRequest { id, frame, details } => {
                 self.serve_broker(step, from, id, frame, &details)
             }
 

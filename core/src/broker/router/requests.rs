@@ -12,8 +12,8 @@ use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_step::authorization::gate;
 use quipu_step::interface::{HeldRequest, Request};
 use quipu_step::log_line::Subject;
-use quipu_step::peer::commit_details::CommitDetails;
 use quipu_step::peer::message::{ForwardId, Origin, RequestId};
+use quipu_step::peer::request_details::RequestDetails;
 use quipu_step::pending_replies::ReceivedRequest;
 use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
@@ -111,7 +111,7 @@ impl Router {
         from: BrokerId,
         id: RequestId,
         frame: Vec<u8>,
-        details: &CommitDetails,
+        details: &RequestDetails,
     ) {
         if !self.coordinators.accepts_request(&self.metadata, from, &id) {
             return;
@@ -129,6 +129,9 @@ impl Router {
         let to = self.coordinators.reply_to_broker(step, ReceivedRequest { to: from, id });
         let context = RequestContext { step, to, client: &Arc::default(), version_flags };
 
+        if let Api::AddPartitionsToTxn(request) = &api {
+            self.coordinators.note_log_ends(&self.metadata, request, &details.log_ends);
+        }
         match api {
             Api::AddPartitionsToTxn(_) | Api::ListOffsets(_) => self.dispatch(context, api),
             Api::WriteTxnMarkers(markers) => self.coordinators.write_coordinator_markers(

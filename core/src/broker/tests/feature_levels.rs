@@ -13,10 +13,9 @@ use quipu_protocol::wire::messages::unregister_broker::UnregisterBrokerRequest;
 use quipu_step::interface::{Input, Note};
 use quipu_step::peer::handshake::{Me, PeerIdentity};
 use quipu_step::peer::message::PeerMessage;
-use quipu_storage::ops::StateFile;
 
 use super::Rig;
-use super::moving::moves;
+use super::moving::{create, moves};
 use super::samples::batch;
 use super::trio::Trio;
 
@@ -73,36 +72,20 @@ fn stopped_cluster_of_an_earlier_release_opens_whole() {
 }
 
 #[test]
-fn log_that_an_earlier_release_has_unassigned_is_set_aside_despite_a_crash() {
-    for (level, is_kept) in [(13, true), (14, false)] {
-        let mut trio = with_one_record();
-        let log = trio.rigs[0].log("t", 0);
-        trio.crash(2);
-        trio.run(20_000);
-        trio.rigs[0].send(moves("t", &[(0, Some(&[1, 2]))]));
-        trio.run(3_000);
-        kill_at(&mut trio, level);
+fn unassigned_log_waits_for_the_end_of_an_upgrade() {
+    let mut trio = with_older_third_broker();
+    let log = create(&mut trio, "moved", &[1], &[]);
+    trio.rigs[0].produce("moved", -1, batch(&["record"]));
 
-        // The third broker stores the raise, and crashes before it is ready.
-        trio.cut_off.insert(2);
-        (0..3).for_each(|at| trio.restart(at));
-        trio.run(30_000);
-        trio.crash(2);
-        let metadata = trio.rigs[0].disk[&LogId::METADATA].clone();
-        trio.rigs[2].disk.insert(LogId::METADATA, metadata);
-        assert!(raises(&trio.rigs[2]).contains(&14) && trio.rigs[2].disk.contains_key(&log));
+    trio.rigs[0].send(moves("moved", &[(0, Some(&[2]))]));
+    trio.run(20_000);
+    assert!(trio.rigs[0].disk.contains_key(&log) && trio.rigs[1].broker.leads(log));
 
-        trio.cut_off.clear();
-        trio.restart(2);
-        trio.run(30_000);
-        assert!(!trio.rigs[2].disk.contains_key(&log), "level {level}");
-        assert_eq!(trio.rigs[2].set_aside.contains(&log), is_kept, "level {level}");
-
-        trio.crash(2);
-        trio.restart(2);
-        trio.run(30_000);
-        assert!(!trio.rigs[2].state_files.contains_key(&StateFile::UnreviewedLogs));
-    }
+    trio.crash(2);
+    trio.restart(2);
+    greet(&mut trio);
+    trio.run(20_000);
+    assert!(!trio.rigs[0].disk.contains_key(&log));
 }
 
 #[test]

@@ -64,6 +64,7 @@ mod transaction_failover;
 mod transactions;
 mod trio;
 mod txn_requests;
+mod unassigned_logs;
 mod unread;
 mod unregister_controller;
 mod unsupported;

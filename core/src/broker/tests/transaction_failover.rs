@@ -3,7 +3,6 @@
 use quipu_base::caller::Caller;
 use quipu_log::replica::messages::Incarnation;
 use quipu_protocol::ids::{BrokerId, LogId, Offset};
-use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::frame::{RequestHeader, encode_request};
 use quipu_protocol::wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
@@ -11,10 +10,10 @@ use quipu_protocol::wire::messages::write_txn_markers::{
 use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_protocol::wire::{ApiKey, ErrorCode, Out, Response};
 use quipu_step::interface::{Input, ProduceTopic, Request};
-use quipu_step::peer::commit_details::CommitDetails;
 use quipu_step::peer::frames;
 use quipu_step::peer::handshake::{Me, PeerIdentity, SPEAKS};
 use quipu_step::peer::message::{PeerMessage, RequestId};
+use quipu_step::peer::request_details::RequestDetails;
 
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
@@ -130,10 +129,10 @@ impl World {
 
         let leader = self.leader(Some(0));
         let Me { id: from, incarnation, .. } = self.trio.rigs[(leader + 1) % 3].broker.me();
-        let message = PeerMessage::DetailedMarkers {
+        let message = PeerMessage::DetailedRequest {
             id: RequestId { run: Incarnation(incarnation), number: 1_000, settled: 0 },
             frame: frames::joined(out),
-            details: CommitDetails { links: Vec::new(), lasted: Some(Timestamp(1)..Timestamp(2)) },
+            details: RequestDetails { begins: Some(Vec::new()), ..RequestDetails::default() },
         };
 
         self.trio.rigs[leader].step(Input::Peer { from, message });

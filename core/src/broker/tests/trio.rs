@@ -204,11 +204,16 @@ impl Trio {
                 let silent = |id: &usize| self.down.contains(id) || self.cut_off.contains(id);
                 let knows = self.rigs[at].addresses.get(&to) == Some(&address(to.0 as usize));
                 let to = to.0 as usize - 1;
+                let is_lost_request = self.loses_requests
+                    && matches!(
+                        message,
+                        PeerMessage::Request { .. } | PeerMessage::DetailedRequest { .. }
+                    );
                 let is_lost = self.unheard == Some((at, to))
                     || self.uninformed == Some((at, to))
                         && matches!(message, PeerMessage::Quorum(_))
-                    || self.loses_requests && matches!(message, PeerMessage::Request { .. });
-                if self.loses_requests && matches!(message, PeerMessage::Request { .. }) {
+                    || is_lost_request;
+                if is_lost_request {
                     self.lost_requests.push(message.clone());
                 }
                 let reaches = knows || self.greeted.contains(&(at, to));

@@ -1,5 +1,7 @@
 //! The messages between brokers.
 
+use std::ops::Range;
+
 use quipu_base::balancer::plan::DiskUsage;
 use quipu_base::caller::FormerUser;
 use quipu_log::replica::isr::{NotChanged, Proposal};
@@ -18,6 +20,7 @@ use quipu_metadata::cluster::log_comparison::LogReport;
 use quipu_metadata::cluster::registered_broker::DirectoryId;
 use quipu_metadata::cluster::remote::changes::RemoteProposal;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
+use quipu_metadata::cluster::unassigned_logs::{Confirmation, Question};
 use quipu_metadata::quorum::messages::{Body, Message, QuorumAnswer};
 use quipu_metadata::quorum::recovery_messages::RecoveryMessage;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId};
@@ -27,7 +30,7 @@ use quipu_protocol::record::commit_link::CommitLink;
 use quipu_protocol::time::{Instant, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::peer::commit_details::CommitDetails;
+use crate::peer::request_details::RequestDetails;
 use crate::share::snapshot::ShareStateRequest;
 
 /// The size of the largest request or response that is forwarded, in bytes.
@@ -164,15 +167,31 @@ pub enum PeerMessage {
     },
     /// A message about the recovery of the quorum.
     Recovery(RecoveryMessage),
-    /// `Request` with the commit markers of a producer from before a recovery.
-    DetailedMarkers {
+    /// `LinkedMarkers` of a producer from before a recovery, below feature level 15.
+    DoubtedMarkers {
         /// The id of the request.
         id: RequestId,
         /// The frame of WriteTxnMarkers, without its length.
         frame: Vec<u8>,
-        /// The details of the commit.
-        details: CommitDetails,
+        /// What the marker of each partition names.
+        links: Vec<(LogId, CommitLink)>,
+        /// The time from the transaction's start to its decision. Only 1.0.0 reads it.
+        lasted: Option<Range<Timestamp>>,
     },
+    /// `Request` with details.
+    DetailedRequest {
+        /// The id of the request.
+        id: RequestId,
+        /// The request frame, without its length.
+        frame: Vec<u8>,
+        /// The details.
+        details: RequestDetails,
+    },
+    /// Asks a replica of these partitions whether the sender, which is none any more, may remove
+    /// its logs. It has the sender's run, and the time of its clock.
+    MayRemove(Incarnation, Instant, Vec<Question>),
+    /// The answer to the `MayRemove` of this run and time. It leaves out what is not confirmed yet.
+    Confirmations(Incarnation, Instant, Vec<Confirmation>),
 }
 
 /// The client of a forwarded request. The controller applies its ACLs and quotas.
@@ -451,7 +470,10 @@ impl PeerMessage {
             | PeerMessage::ShareState { .. }
             | PeerMessage::Request { .. }
             | PeerMessage::LinkedMarkers { .. }
-            | PeerMessage::DetailedMarkers { .. }
+            | PeerMessage::DoubtedMarkers { .. }
+            | PeerMessage::DetailedRequest { .. }
+            | PeerMessage::MayRemove(..)
+            | PeerMessage::Confirmations(..)
             | PeerMessage::Recovery(_)
             | PeerMessage::Response { .. } => Vec::new(),
         }

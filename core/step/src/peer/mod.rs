@@ -35,7 +35,6 @@
 //!   brokers that read them.
 
 pub mod backoff;
-pub mod commit_details;
 pub mod frame;
 pub mod frames;
 pub mod handshake;
@@ -45,6 +44,7 @@ pub mod message;
 pub mod probe;
 pub mod refusal;
 pub mod release_1_0;
+pub mod request_details;
 pub mod seen_requests;
 pub mod stream_prefix;
 

@@ -17,7 +17,6 @@ fn name(file: StateFile) -> &'static str {
     match file {
         StateFile::ScrubPosition => "scrub-position",
         StateFile::UsedRecoveryFlag => "recover-quorum-used",
-        StateFile::UnreviewedLogs => "logs-unreviewed",
         StateFile::ClockStep => "clock-step",
         StateFile::Losses => "losses",
     }
@@ -47,10 +46,9 @@ impl StateFiles {
             StateFile::ScrubPosition => {
                 checksummed_file::replace(disk, name(file), sealed, Durability::Unsynced)
             }
-            StateFile::UsedRecoveryFlag
-            | StateFile::UnreviewedLogs
-            | StateFile::ClockStep
-            | StateFile::Losses => checksummed_file::replace_durably(disk, name(file), sealed),
+            StateFile::UsedRecoveryFlag | StateFile::ClockStep | StateFile::Losses => {
+                checksummed_file::replace_durably(disk, name(file), sealed)
+            }
         };
 
         let lacks_room = saved.as_ref().is_err_and(DiskError::is_shortage);
@@ -73,12 +71,7 @@ impl StateFiles {
 pub(crate) fn load<D: Disk>(disk: &D) -> DiskResult<BTreeMap<StateFile, Bytes>> {
     let mut found = BTreeMap::new();
 
-    for file in [
-        StateFile::ScrubPosition,
-        StateFile::UsedRecoveryFlag,
-        StateFile::UnreviewedLogs,
-        StateFile::ClockStep,
-    ] {
+    for file in [StateFile::ScrubPosition, StateFile::UsedRecoveryFlag, StateFile::ClockStep] {
         let contents = checksummed_file::read_sealed(disk, name(file), VERSION)?;
         found.extend(contents.map(|contents| (file, contents)));
     }

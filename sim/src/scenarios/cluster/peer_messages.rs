@@ -29,6 +29,8 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             Body::Flushed(_) => "flushed",
         },
         PeerMessage::Recovery(_) => "recovery",
+        PeerMessage::MayRemove(..) => "may-remove",
+        PeerMessage::Confirmations(..) => "confirmations",
         PeerMessage::ToController(message) => match message {
             ToController::Intact(..) => "intact",
             ToController::Settings(..) => "settings",
@@ -67,7 +69,8 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
         PeerMessage::LeaderAddress { .. } => "leader-address",
         PeerMessage::Request { .. }
         | PeerMessage::LinkedMarkers { .. }
-        | PeerMessage::DetailedMarkers { .. } => "request",
+        | PeerMessage::DoubtedMarkers { .. }
+        | PeerMessage::DetailedRequest { .. } => "request",
         PeerMessage::Response { .. } => "response",
     }
 }
@@ -138,7 +141,10 @@ pub(super) fn message(message: &PeerMessage) -> String {
         | PeerMessage::OlderCopy { .. }
         | PeerMessage::Request { .. }
         | PeerMessage::LinkedMarkers { .. }
-        | PeerMessage::DetailedMarkers { .. }
+        | PeerMessage::DoubtedMarkers { .. }
+        | PeerMessage::DetailedRequest { .. }
+        | PeerMessage::MayRemove(..)
+        | PeerMessage::Confirmations(..)
         | PeerMessage::AnswerWithProducers { .. }
         | PeerMessage::Response { .. }
         | PeerMessage::Forwarded { outcome: ForwardOutcome::Answer(_), .. } => name.to_string(),

@@ -103,7 +103,10 @@ impl Server {
     /// connection outlives its process.
     fn plan_echo(&mut self, around: &mut Around<'_>, from: usize, frame: Bytes) {
         let wait = self.echo_rng.below(ECHO);
-        let is_request = matches!(frame::decode(frame.clone()), Ok(PeerMessage::Request { .. }));
+        let is_request = matches!(
+            frame::decode(frame.clone()),
+            Ok(PeerMessage::Request { .. } | PeerMessage::DetailedRequest { .. })
+        );
         let only_in = is_request.then_some(self.life);
 
         around.queue.plan_in(wait, Event::Echo { server: self.id, only_in, from, frame });

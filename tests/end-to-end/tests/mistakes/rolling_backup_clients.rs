@@ -1,10 +1,9 @@
 //! Transactions and groups after the restore of a rolling backup, in which the logs of the
 //! coordinators and of the partitions are from different times.
 
-use std::thread::sleep;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quipu_end_to_end::kafka::{PATIENCE, Record, Sender, read, send, sender, until};
+use quipu_end_to_end::kafka::{PATIENCE, Record, Sender, read, send, sender};
 use quipu_end_to_end::manual_cluster::ManualCluster;
 use rdkafka::Offset;
 use rdkafka::producer::Producer;
@@ -21,9 +20,6 @@ const COORDINATOR: i32 = 1;
 const LEADER: i32 = 2;
 /// The broker that only votes.
 const VOTER: i32 = 3;
-
-/// More than the difference between clocks that brokers allow for after a restore.
-const BETWEEN_TRANSACTIONS: Duration = Duration::from_secs(1);
 
 #[test]
 fn new_producer_is_not_taken_for_one_that_the_coordinator_forgot() {
@@ -70,7 +66,6 @@ fn restored_commit_spares_a_later_transaction() {
     begin(&producer, "first");
     back_up_coordinator_in_commit(&mut cluster, &voters, &producer);
 
-    sleep(BETWEEN_TRANSACTIONS);
     begin(&producer, "aborted");
     take_backup(&mut cluster, &voters, LEADER);
     producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
@@ -92,7 +87,6 @@ fn restored_commit_spares_an_earlier_transaction() {
     take_backup(&mut cluster, &voters, LEADER);
     producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
 
-    sleep(BETWEEN_TRANSACTIONS);
     begin(&producer, "after the copy");
     back_up_coordinator_in_commit(&mut cluster, &voters, &producer);
     take_backup(&mut cluster, &voters, VOTER);
@@ -137,23 +131,42 @@ fn health_names_a_transaction_after_snapshots() {
 }
 
 #[test]
-fn health_names_a_commit_that_may_have_ended_an_aborted_transaction() {
+fn commit_spares_an_earlier_transaction_after_snapshots() {
     let (mut cluster, voters) = start_cluster();
     let producer = transactional(&cluster);
     begin(&producer, "aborted");
     [LEADER, VOTER].iter().for_each(|id| take_snapshot(&mut cluster, *id));
     producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
 
-    sleep(BETWEEN_TRANSACTIONS);
     begin(&producer, "after the copy");
     snapshot_coordinator_in_commit(&mut cluster, &producer);
 
     restore(&mut cluster, &voters);
-    log_says(&mut cluster, LEADER, "the transaction at offset 0 is committed, but");
-    until("health has a note", PATIENCE, || {
-        let told = cluster.quipu(&THREE, &["cluster", "health"]);
-        told.code == 0 && told.text.contains("in orders-0, broker 2 has committed")
-    });
+    log_says(&mut cluster, LEADER, "the transaction at offset 0 stays open");
+    health_says(&cluster, &THREE, "txn abort --topic orders --partition 0 --start-offset 0");
+    follow_advice(&cluster, "txn abort --topic orders --partition 0 --start-offset 0");
+
+    commit(&transactional(&cluster), "second");
+    assert_committed(&cluster, &["second"]);
+}
+
+#[test]
+fn commit_spares_a_later_transaction_after_snapshots() {
+    let (mut cluster, voters) = start_cluster();
+    let producer = transactional(&cluster);
+    begin(&producer, "first");
+    snapshot_coordinator_in_commit(&mut cluster, &producer);
+
+    begin(&producer, "aborted");
+    [LEADER, VOTER].iter().for_each(|id| take_snapshot(&mut cluster, *id));
+    producer.abort_transaction(PATIENCE).expect("the transaction is aborted");
+
+    restore(&mut cluster, &voters);
+    health_says(&cluster, &THREE, "txn abort --topic orders --partition 0 --start-offset 2");
+    follow_advice(&cluster, "txn abort --topic orders --partition 0 --start-offset 2");
+
+    commit(&transactional(&cluster), "second");
+    assert_committed(&cluster, &["first", "second"]);
 }
 
 /// Copies the coordinator before a transaction and the partition during it, and restores the copies.

@@ -73,7 +73,17 @@ fn example() -> Transaction {
         updated: Timestamp(9),
         started: Some(Timestamp(8)),
         version: 2,
+        begins: Vec::new(),
     }
+}
+
+#[test]
+fn offsets_of_a_decision_are_one_more_tagged_field() {
+    let decided = Transaction { begins: vec![Some(quipu_protocol::ids::Offset(3))], ..example() };
+    let value = stored("x", &decided).value.unwrap();
+
+    assert!(value.ends_with(b"\x90\x4e\x03\x01\x01\x06"), "{value:?}");
+    assert_eq!(read(&value).ok(), Some(decided));
 }
 
 #[test]

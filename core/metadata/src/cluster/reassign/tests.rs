@@ -1,10 +1,9 @@
 //! Reassignments: their start, completion and cancellation.
 
 use super::*;
-use crate::cluster::elect_leaders::elect;
-use crate::cluster::features::FeatureLevel;
+use crate::cluster::elect_leaders::{elect, settle_eligible};
 use crate::cluster::leader_selection::Election;
-use crate::cluster::partition::PartitionState;
+use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::tests::{Stage, code, ids, parts};
 
 fn wanted(replicas: Option<&[i32]>) -> Reassignment {
@@ -72,7 +71,6 @@ fn lower_factor_waits_until_the_replicas_that_stay_are_checked() {
     let mut stage = stage();
     assert_eq!(ask(&mut stage, Some(&[2])), ErrorCode::NONE);
     assert_eq!(lists(stage.state("t", 0)), [ids(&[2, 1]), ids(&[]), ids(&[1])]);
-    assert_eq!(stage.state("t", 0).replicas_to_check(), ids(&[2]));
     let records = stage.log.len();
     assert_eq!(ask(&mut stage, Some(&[2])), ErrorCode::NONE);
     assert_eq!(stage.log.len(), records, "there is nothing to do");
@@ -158,35 +156,19 @@ fn unclean_election_of_the_only_new_replica_completes_a_reassignment() {
 }
 
 #[test]
-fn cancelled_replica_that_is_in_sync_stays_until_the_others_are_checked() {
+fn cancellation_that_an_older_controller_has_left_waiting_is_completed() {
     let mut stage = stage();
-    stage.fold([MetadataRecord::FeatureLevelRaised { level: FeatureLevel::OLDEST }]);
     ask(&mut stage, Some(&[3, 4]));
-    catch_up(&mut stage, &[1, 3]);
+    let waiting = PartitionChange {
+        replicas: Some(ids(&[1, 2, 3])),
+        adding: Some(ids(&[3])),
+        removing: Some(ids(&[3])),
+        ..PartitionChange::default()
+    };
+    let topic = stage.view().find("t", 0).unwrap().0.id;
+    stage.fold([MetadataRecord::PartitionChanged { topic, partition: 0, change: waiting }]);
 
-    for _ in 0..2 {
-        assert_eq!(ask(&mut stage, None), ErrorCode::NONE);
+    stage.fold(settle_eligible(&stage.view()));
 
-        let state = stage.state("t", 0);
-        assert_eq!(lists(state), [ids(&[1, 2, 3]), ids(&[3]), ids(&[3])]);
-        assert_eq!(state.replicas_to_check(), ids(&[1]));
-    }
-
-    catch_up(&mut stage, &[1, 2, 3]);
-    assert!(stage.state("t", 0).is_lowering_factor());
-}
-
-#[test]
-fn replaced_reassignment_has_its_earlier_copy_checked() {
-    let mut stage = stage();
-    stage.fold([MetadataRecord::FeatureLevelRaised { level: FeatureLevel::OLDEST }]);
-    ask(&mut stage, Some(&[3, 4]));
-    catch_up(&mut stage, &[1, 2, 3]);
-
-    assert_eq!(ask(&mut stage, Some(&[1, 4])), ErrorCode::NONE);
-    catch_up(&mut stage, &[1, 2, 3, 4]);
-
-    let state = stage.state("t", 0);
-    assert!(state.is_lowering_factor());
-    assert_eq!(state.replicas_to_check(), ids(&[1, 4]));
+    assert_eq!(lists(stage.state("t", 0)), [ids(&[1, 2]), ids(&[]), ids(&[])]);
 }

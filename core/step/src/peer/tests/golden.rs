@@ -14,13 +14,14 @@ use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use quipu_protocol::time::{Instant, Timestamp};
 
 use super::{every_kind, joined, rest};
-use crate::peer::commit_details::CommitDetails;
 use crate::peer::frame::decode;
 use crate::peer::message::{
     Carried, ForwardId, FromController, HandOver, Origin, PeerMessage, RequestId, ToController,
     TopicShape, UsageReport,
 };
+use crate::peer::request_details::RequestDetails;
 use crate::share::snapshot::{Progress, Reason, ShareStateRequest, Snapshot, Span, Verdict};
+use quipu_metadata::cluster::unassigned_logs::{Confirmation, Question};
 
 const BYTES: [(&str, &str); 12] = [
     ("vote", "000000200000001c0000ac020a000001060707070707070707070707070707070708d00f"),
@@ -198,11 +199,42 @@ fn damaged_tails_and_full_followers_keep_their_bytes() {
 #[test]
 fn details_of_a_commit_keep_their_bytes() {
     let id = RequestId { run: Incarnation(5), number: 7, settled: 6 };
-    let details = CommitDetails { links: Vec::new(), lasted: Some(Timestamp(1)..Timestamp(2)) };
-    let message = PeerMessage::DetailedMarkers { id, frame: vec![9], details };
+    let lasted = Some(Timestamp(1)..Timestamp(2));
+    let message = PeerMessage::DoubtedMarkers { id, frame: vec![9], links: Vec::new(), lasted };
 
     let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(bytes, "0000000f0000000b0014050706010900010204");
+}
+
+#[test]
+fn messages_of_level_15_keep_their_bytes() {
+    let log = LogId { topic: TopicId([7; 16]), partition: 1 };
+    let id = RequestId { run: Incarnation(5), number: 7, settled: 6 };
+    let details = RequestDetails {
+        log_ends: vec![(log, OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(2) })],
+        links: Vec::new(),
+        begins: Some(vec![(log, Offset(3))]),
+    };
+    let question = Question { log, epochs: vec![(LeaderEpoch(1), Offset(2)..Offset(3))] };
+    let answer =
+        Confirmation { log, partition_epoch: 1, start: Offset(2), common_end: Some(Offset(3)) };
+
+    let messages = [
+        PeerMessage::DetailedRequest { id, frame: vec![9], details },
+        PeerMessage::MayRemove(Incarnation(5), Instant(4), vec![question]),
+        PeerMessage::Confirmations(Incarnation(5), Instant(4), vec![answer]),
+    ];
+    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+
+    assert_eq!(
+        messages.map(|message| hex(&joined(&message)[8..])
+            .replace("0707070707070707070707070707070702", " t-1 ")),
+        [
+            "0015050706010901 t-1 0204000101 t-1 06",
+            "0016050401 t-1 01020406",
+            "0017050401 t-1 02040106"
+        ]
+    );
 }
 
 #[test]
