@@ -4,8 +4,9 @@
 //! A file imports another if it names an item of it by a `crate::` or `super::` path. `mod x;` is
 //! no import, and tests do not count.
 //!
-//! A part of the broker is one type, whose files each have some of its state with the functions for that. They
-//! all name the type, and it names their state. So they count as one file; the compiler keeps the parts apart.
+//! Each part of the broker in [`PARTS`] is one type, whose files each have some of its state with the
+//! functions for that. They all name the type, and it names their state.
+//! So they count as one file; the compiler keeps the parts apart.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,13 +14,12 @@ use crate::repository::Repository;
 use crate::syntax::{Anchor, Usage};
 
 /// The roots of the packages that are parts of the broker.
-const PARTS: [&str; 6] = [
+const PARTS: [&str; 5] = [
     "core/controller/src/lib.rs",
     "core/coordinators/src/lib.rs",
     "core/membership/src/lib.rs",
     "core/metadata/src/lib.rs",
     "core/remote/src/lib.rs",
-    "core/replicas/src/lib.rs",
 ];
 
 /// For each file, the files that it imports from, each with the line of the first such import.
@@ -143,15 +143,15 @@ mod tests {
     #[test]
     fn only_the_files_of_a_part_may_import_each_other() {
         let count = |text| {
-            let root = ("core/replicas/src/lib.rs", "use crate::a::A;");
+            let root = ("core/remote/src/lib.rs", "use crate::a::A;");
             cycles(&[
                 root,
-                ("core/replicas/src/a.rs", text),
-                ("core/replicas/src/b.rs", "use crate::a::A;"),
+                ("core/remote/src/a.rs", text),
+                ("core/remote/src/b.rs", "use crate::a::A;"),
             ])
             .len()
         };
 
-        assert_eq!([count("use crate::{Replicas, b::B};"), count("use crate::b::B;")], [0, 1]);
+        assert_eq!([count("use crate::{Remote, b::B};"), count("use crate::b::B;")], [0, 1]);
     }
 }

@@ -63,11 +63,7 @@ pub(crate) fn forbidden_in_core(repository: &Repository) -> Vec<String> {
 pub(crate) fn deletions_without_reason(repository: &Repository) -> Vec<String> {
     let operations =
         ["Trim", "Replace", "Truncate", "Restart", "FinishCopy", "AbandonCopy", "Vacate", "Remove"];
-    let is_exempt = |file: &Source| {
-        ["/deletions.rs", "/lanes/mod.rs", "/lane_order.rs"]
-            .iter()
-            .any(|name| file.path.ends_with(name))
-    };
+    let is_exempt = |file: &Source| file.path.ends_with("/deletions.rs");
     let files = repository
         .rust_without_tests()
         .filter(|file| file.path.starts_with("core/replicas/") && !is_exempt(file));

@@ -26,7 +26,7 @@ use quipu_metadata::cache::delta::MetadataDelta;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_protocol::ids::{BrokerId, ConnId, LogId, Offset};
 use quipu_protocol::time::Instant;
-use quipu_replicas::Replicas;
+use quipu_replicas::CoordinatorLogs;
 use quipu_step::interface::HeldRequest;
 use quipu_step::peer::message::ToController;
 use quipu_step::pending_replies::ReceivedRequest;
@@ -138,7 +138,7 @@ impl Coordinators {
     pub fn apply(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         delta: &MetadataDelta,
     ) {
@@ -181,7 +181,7 @@ impl Coordinators {
     pub fn committed(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         log: LogId,
         high_watermark: Offset,
@@ -197,7 +197,7 @@ impl Coordinators {
     pub fn resigned(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         log: LogId,
         shard_of: Option<StateTopic>,
@@ -214,7 +214,7 @@ impl Coordinators {
     pub fn settle_next_share(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
     ) -> bool {
         let Some(key) = self.shares.touched.pop_first() else { return false };
@@ -244,7 +244,12 @@ impl Coordinators {
     }
 
     /// Handles what is due.
-    pub fn wake(&mut self, metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext) {
+    pub fn wake(
+        &mut self,
+        metadata: &Metadata,
+        replicas: &mut dyn CoordinatorLogs,
+        step: &mut StepContext,
+    ) {
         let node = &mut Node { metadata, replicas, step };
         self.retry_shard_loads(node);
         self.wake_shares(node);

@@ -32,7 +32,7 @@ use quipu_metadata::cluster::registered_broker::DirectoryId;
 use quipu_metadata::quorum::Quorum;
 use quipu_protocol::ids::{BrokerId, ConnId, LeaderEpoch, LogId, Offset};
 use quipu_protocol::time::Instant;
-use quipu_replicas::Replicas;
+use quipu_replicas::MetadataStore;
 use quipu_step::interface::{Effect, HeldRequest};
 use quipu_step::peer::message::{PeerMessage, ToController};
 use quipu_step::step_context::{StepContext, earliest};
@@ -217,7 +217,7 @@ impl Membership {
     pub fn wake(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
     ) {
         if *metadata.phase() == Phase::Found {

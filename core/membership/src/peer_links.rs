@@ -4,7 +4,7 @@ use quipu_metadata::Metadata;
 use quipu_metadata::quorum::messages::{Body, Message, QuorumAnswer, QuorumRequest};
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::time::Instant;
-use quipu_replicas::Replicas;
+use quipu_replicas::MetadataStore;
 use quipu_step::peer::message::{Channel, PeerMessage};
 use quipu_step::step_context::StepContext;
 
@@ -56,7 +56,7 @@ impl Membership {
     pub fn quorum_message(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
         from: BrokerId,
         message: Message,
@@ -83,7 +83,7 @@ impl Membership {
     pub fn message_arrives(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
         from: BrokerId,
         channel: Channel,
@@ -101,7 +101,7 @@ impl Membership {
     pub fn peer_absent(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
         node: BrokerId,
     ) {
@@ -113,7 +113,7 @@ impl Membership {
     pub fn link_broken(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
         node: BrokerId,
     ) {

@@ -8,33 +8,18 @@ use quipu_log::replica::Role;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::partition::PartitionState;
-use quipu_protocol::ids::{BrokerId, LogId};
+use quipu_protocol::ids::LogId;
 use quipu_protocol::wire::ErrorCode;
 use quipu_step::step_context::StepContext;
 
 use crate::Replicas;
+use crate::lost_contact::LostContact;
 use crate::replica::Replica;
 use crate::waiting::completion::WaitingRequests;
 
 /// Why a leader in doubt refuses a request.
 pub const IN_DOUBT: &str = "this broker reaches neither a controller nor all in-sync \
                                    followers, so another broker may lead the partition";
-
-/// The state of a broker that no controller has answered for some time.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LostContact {
-    /// This broker, and the followers that still fetch from it.
-    pub(crate) present: BTreeSet<BrokerId>,
-    /// Whether a partition that it leads is in doubt.
-    pub(crate) has_doubts: bool,
-}
-
-impl LostContact {
-    /// Returns whether another broker may lead a partition that this one believes to lead.
-    pub(crate) fn doubts(&self, partition: &Replica) -> bool {
-        matches!(&partition.role, Role::Leads(leading) if !leading.isr().is_subset(&self.present))
-    }
-}
 
 impl Replicas {
     /// Returns the partition for a request that reads or writes it, or why this broker cannot serve
@@ -84,7 +69,7 @@ impl Replicas {
     ///
     /// If those are others than before, refuses the requests that wait at partitions in doubt, since
     /// nothing can be committed there, and returns these partitions.
-    pub fn lose_contact(
+    pub(crate) fn lose_contact(
         &mut self,
         metadata: &Metadata,
         step: &mut StepContext,
@@ -111,7 +96,7 @@ impl Replicas {
     }
 
     /// Notes that a controller answers. Returns whether none did before.
-    pub fn regain_contact(&mut self) -> bool {
+    pub(crate) fn regain_contact(&mut self) -> bool {
         self.lost_contact.take().is_some()
     }
 
@@ -166,18 +151,7 @@ pub(crate) fn led_in_epoch<'a>(
     log: LogId,
     known: i32,
 ) -> Result<&'a Replica, ErrorCode> {
-    check_epoch(replicas.readable(metadata, log).map_err(|(code, _)| code)?, known)?;
+    replicas.readable(metadata, log).map_err(|(code, _)| code)?.check_epoch(known)?;
 
     replicas.usable(metadata, log).map_err(|(code, _)| code)
-}
-
-/// Checks the leader epoch that a client knows. With another epoch, the client must look up the
-/// leader again (KIP-320).
-pub(crate) fn check_epoch(partition: &Replica, known: i32) -> Result<(), ErrorCode> {
-    match known {
-        -1 => Ok(()),
-        older if older < partition.epoch.0 => Err(ErrorCode::FENCED_LEADER_EPOCH),
-        newer if newer > partition.epoch.0 => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
-        _ => Ok(()),
-    }
 }

@@ -8,15 +8,20 @@
 
 mod api;
 mod cleanup;
+mod completion;
 mod condition;
 mod counters;
 mod damage;
 mod disks;
+mod events;
 mod fetch;
-mod lanes;
+mod found_at_start;
+mod handles;
 mod leader_check;
 mod log_append;
 mod log_loads;
+mod lost_contact;
+mod metadata_changes;
 mod metadata_replica;
 mod periodic_tasks;
 mod produce;
@@ -28,62 +33,62 @@ mod roles;
 mod scheduling;
 mod startup;
 mod status;
+mod task_timers;
 mod tiered;
 mod waiting;
 mod write_completions;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::{Bound, Index};
 
 pub use condition::Condition;
 pub use counters::{Produced, ReplicaChanges};
 pub use damage::scrubber::ScrubProgress;
 pub use disks::disk_budget::Writer;
 pub use disks::failing_logs::Access;
+pub use events::{Event, Loaded, Looked, MetadataEvent};
+pub use found_at_start::FoundAtStart;
+pub use handles::{CoordinatorLogs, CopiedLogs, MetadataStore};
 pub use leader_check::IN_DOUBT;
-pub use metadata_replica::MetadataEvent;
 pub use produce::produce_appends::Refusals;
-pub use read_completions::{Loaded, Looked};
+use quipu_base::config::BrokerConfig;
+use quipu_base::topic_names::CLUSTER_METADATA;
+use quipu_lanes::lanes::Lanes;
+use quipu_lanes::log_dirs::{LogDir, LogDirs};
+use quipu_lanes::stall::DiskStall;
+use quipu_log::log::Log;
+use quipu_log::log::tail::TailSpace;
+use quipu_log::replica::overload::FollowerLags;
+use quipu_log::replica::refused_batches::Gaps;
+use quipu_protocol::ids::{LogDirId, LogId, TopicId};
+use quipu_protocol::time::Instant;
+use quipu_step::peer::message::ToController;
+use quipu_storage::lanes::LaneLayout;
+use quipu_storage::ops::{KeptRecords, Recovered, StateFile};
 pub use replica::Replica;
-pub use startup::FoundAtStart;
 pub use tiered::deleted_logs::DeletedLog;
 pub use tiered::purpose;
 pub use tiered::reads::Location;
 pub use tiered::time_search::Wanted;
 pub use waiting::delayed_answers::{AnswerPart, CommitWait, TakeBack};
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::{Bound, Index};
-
-use quipu_base::config::BrokerConfig;
-use quipu_base::topic_names::CLUSTER_METADATA;
-use quipu_log::log::Log;
-use quipu_log::log::tail::TailSpace;
-use quipu_log::replica::overload::FollowerLags;
-use quipu_log::replica::refused_batches::Gaps;
-use quipu_metadata::cache::state_topic::StateTopic;
-use quipu_protocol::ids::{LogDirId, LogId, Offset, TopicId};
-use quipu_protocol::time::Instant;
-use quipu_step::peer::message::ToController;
-use quipu_storage::lanes::LaneLayout;
-use quipu_storage::ops::{KeptRecords, Recovered, StateFile};
-
 use crate::cleanup::clock_steps::ClockSteps;
-use crate::cleanup::compaction::Compactions;
+use crate::cleanup::compaction_state::Compactions;
 use crate::cleanup::unassigned::Unassigned;
+use crate::completion::Completion;
 use crate::counters::Counters;
 use crate::damage::loss_ledger::LossLedger;
-use crate::damage::scrubber::Scrubber;
-use crate::disks::disk_timing::DiskStall;
+use crate::damage::scrub_state::Scrubber;
 use crate::disks::failing_logs::FailingLogs;
-use crate::disks::log_dirs::{LogDir, LogDirs};
-use crate::disks::moves::Moves;
+use crate::disks::move_state::Moves;
 use crate::fetch::parked_fetch_table::Fetches;
-use crate::lanes::Lanes;
-use crate::leader_check::LostContact;
 use crate::log_loads::Loads;
-use crate::metadata_replica::MetadataReplica;
-use crate::periodic_tasks::PeriodicTasks;
+use crate::lost_contact::LostContact;
 use crate::produce::forgotten_producers::ForgottenProducers;
+use crate::replica::MetadataReplica;
 use crate::replica_map::ReplicaMap;
 use crate::replication::Replication;
+use crate::task_timers::PeriodicTasks;
 use crate::waiting::delayed_answers::Answers;
 use crate::waiting::offset_lookups::OffsetLookups;
 
@@ -115,7 +120,7 @@ pub struct Replicas {
 
     // The disks.
     dirs: LogDirs,
-    lanes: Lanes,
+    lanes: Lanes<Completion>,
     loads: Loads,
     stall: DiskStall,
     failing: FailingLogs,
@@ -146,40 +151,6 @@ pub struct Replicas {
     touched: BTreeSet<LogId>,
     /// The partitions led here that may have something new for their followers.
     changed_for_followers: Vec<LogId>,
-}
-
-/// What has happened to a replica or a disk that another part of the broker must learn.
-#[derive(Debug)]
-pub enum Event {
-    /// This broker has begun to lead a partition.
-    Leads(LogId),
-    /// This broker no longer serves a partition: it has resigned, or the log is offline or closed.
-    Resigned {
-        /// The partition.
-        log: LogId,
-        /// The topic of a coordinator, if it belongs to one.
-        shard_of: Option<StateTopic>,
-    },
-    /// The log of a coordinator that is led here is on disk up to this offset.
-    ShardFlushed(LogId, Offset),
-    /// DeleteRecords wants a partition to start at this offset, which the bucket must learn or reach first.
-    DeletionAsked(LogId, Offset),
-    /// A log has lost appends that the disk has refused.
-    AppendsUndone(LogId),
-    /// Followers may have records that their leader has undone, so the broker must register anew.
-    NeedsNewRun,
-    /// The active controller must get a report soon.
-    HeartbeatDue,
-    /// This message must be sent to the active controller.
-    ToController(Box<ToController>),
-    /// The controller should look for partitions without a leader, or with another than the preferred one.
-    LeadersDue,
-    /// A checkpoint must begin, after a snapshot of the metadata if one is due.
-    CheckpointDue,
-    /// A piece of a log was read to replay it up to an offset.
-    ReadForReplay(LogId, Offset, Loaded),
-    /// Something that concerns the metadata log or the quorum.
-    Metadata(MetadataEvent),
 }
 
 impl Replicas {

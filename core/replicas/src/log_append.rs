@@ -1,6 +1,7 @@
 //! Appending a batch to a log, and sending it to the disk.
 
 use quipu_base::config::TopicConfig;
+use quipu_lanes::order::Order;
 use quipu_log::log::roll_and_retention::RollParams;
 use quipu_log::log::{AppendContext, Appended, OutOfSequence};
 use quipu_log::replica::Role;
@@ -14,14 +15,13 @@ use quipu_storage::ops::StoreOp;
 
 use crate::Replicas;
 use crate::cleanup::deletions::Deletion;
-use crate::lanes::lane_order::Order;
 use crate::waiting::delayed_answers::{AnswerPart, CommitWait};
 
 impl Replicas {
     /// Sends a response once these logs are committed up to their present ends.
     ///
     /// If that takes until the deadline, or one of them is no longer led here, `take_back` replaces it.
-    pub fn answer_once_committed(
+    pub(crate) fn answer_once_committed(
         &mut self,
         metadata: &Metadata,
         step: &mut StepContext,
@@ -48,7 +48,7 @@ impl Replicas {
 
     /// Appends a batch to a partition and sends it to the disk. The caller has checked that the
     /// partition is usable.
-    pub fn append(
+    pub(crate) fn append(
         &mut self,
         metadata: &Metadata,
         step: &mut StepContext,

@@ -1,22 +1,18 @@
 //! Reads of logs from disk: to replay them, and to answer other brokers.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
-use quipu_metadata::Metadata;
 use quipu_metadata::quorum::ServingRecords;
 use quipu_protocol::ids::{LoadId, LogId, LogRange, Offset};
 use quipu_protocol::time::Instant;
 use quipu_step::interface::Effect;
 use quipu_step::step_context::StepContext;
 
-use crate::Replicas;
-
 /// The reads that are under way, each with its log and purpose.
 #[derive(Debug, Default)]
 pub(crate) struct Loads {
     next: u64,
-    under_way: BTreeMap<LoadId, Load>,
+    pub(crate) under_way: BTreeMap<LoadId, Load>,
 }
 
 /// A read that is under way.
@@ -73,31 +69,5 @@ impl Loads {
     pub(crate) fn of_logs(&self, is_wanted: impl Fn(LogId) -> bool) -> Vec<(LoadId, Instant)> {
         let wanted = self.under_way.iter().filter(|(_, load)| is_wanted(load.log));
         wanted.map(|(id, load)| (*id, load.began)).collect()
-    }
-}
-
-impl Replicas {
-    /// Reads the first piece of these offsets, to replay them. `Event::ReadForReplay` follows.
-    pub fn replay(
-        &mut self,
-        metadata: &Metadata,
-        step: &mut StepContext,
-        log: LogId,
-        offsets: Range<Offset>,
-    ) {
-        let Range { start: from, end: upto } = offsets;
-        let max_bytes = metadata.bounds().replay_bytes;
-
-        let range = LogRange { log, from, below: upto, max_bytes, at_least_one: true };
-        self.loads.read(step, range, LoadPurpose::Replay(upto));
-    }
-
-    /// Cancels the reads of a log: their results are ignored. Reads for followers continue, since
-    /// the other partitions in the same answer wait for them. So does the read of a move.
-    pub fn cancel_replay(&mut self, log: LogId) {
-        self.loads.under_way.retain(|_, load| {
-            load.log != log
-                || matches!(load.purpose, LoadPurpose::Follower(..) | LoadPurpose::Move(_))
-        });
     }
 }

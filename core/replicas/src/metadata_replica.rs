@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use quipu_base::topic_names::CLUSTER_METADATA;
+use quipu_lanes::lane::Append;
 use quipu_log::log::{AppendContext, Appended, Log, OutOfSequence};
 use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_metadata::Metadata;
@@ -17,51 +18,17 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::ops::{RecoveredLog, StateFile, StoreOp};
 
 use crate::cleanup::deletions::Deletion;
+use crate::completion::Completion;
 use crate::disks::failing_logs::Access;
 use crate::disks::truncate_retry;
-use crate::lanes::lane::{Append, Completion};
+use crate::events::{Event, MetadataEvent};
 use crate::log_loads::LoadPurpose;
-use crate::read_completions::Loaded;
-use crate::{Event, Replicas, log_append};
+use crate::replica::MetadataReplica;
+use crate::{Replicas, log_append};
 
 const ID: LogId = LogId::METADATA;
 
 const IS_OPEN: &str = "the start opens the metadata log first";
-
-/// The metadata log on this broker.
-pub(crate) struct MetadataReplica {
-    pub(crate) log: Log,
-    /// The high watermark of the quorum. It applies here only up to the flushed offset.
-    quorum_high_watermark: Offset,
-    /// The log end offset when this run began, or the offset to which the log was truncated since.
-    pub(crate) end_at_start: Offset,
-    /// The bytes that were appended since the last snapshot.
-    bytes_since_snapshot: u64,
-    /// Whether the log has changed since the quorum last looked at it.
-    pub(crate) has_changed: bool,
-}
-
-/// What the disk has done that concerns the metadata log or the quorum.
-#[derive(Debug)]
-pub enum MetadataEvent {
-    /// The election state is on disk.
-    ElectionStored(WriteId),
-    /// The new id of the data directory is on disk.
-    DirectoryStored,
-    /// The partitions have the recovery point that must precede a fetched snapshot.
-    ReadyForSnapshot,
-    /// The write of a snapshot has ended.
-    SnapshotWritten {
-        /// Whether the snapshot is on disk.
-        is_stored: bool,
-    },
-    /// Records were read for another node.
-    Read(ServingRecords, Loaded),
-    /// An append has found the disk full, with this message.
-    DiskFull(String),
-    /// The directory with the metadata has failed, with this message.
-    DiskFailed(String),
-}
 
 impl Replicas {
     /// Returns the metadata log, which the start must have opened.
@@ -81,7 +48,7 @@ impl Replicas {
     }
 
     /// Opens the metadata log that the start has found, and logs the signs of a loss.
-    pub fn open_metadata_log(
+    pub(crate) fn open_metadata_log(
         &mut self,
         metadata: &Metadata,
         step: &mut StepContext,
@@ -100,7 +67,7 @@ impl Replicas {
     }
 
     /// Creates an empty metadata log.
-    pub fn create_metadata_log(&mut self, step: &mut StepContext) {
+    pub(crate) fn create_metadata_log(&mut self, step: &mut StepContext) {
         let name = CLUSTER_METADATA.to_string();
         let known_at = (Offset(0), LeaderEpoch(0));
         self.lanes
@@ -120,14 +87,14 @@ impl Replicas {
     }
 
     /// Sets a metadata log aside that cannot be used.
-    pub fn set_metadata_log_aside(&mut self, step: &mut StepContext) {
+    pub(crate) fn set_metadata_log_aside(&mut self, step: &mut StepContext) {
         self.found.metadata_lost();
         self.lanes.forget(ID);
         self.lanes.store(step, StoreOp::SetAside { log: ID });
     }
 
     /// Notes that the start has replayed the metadata log.
-    pub fn metadata_replayed(&mut self, metadata: &Metadata) {
+    pub(crate) fn metadata_replayed(&mut self, metadata: &Metadata) {
         let replica = self.metadata_replica_mut();
         replica.end_at_start = replica.log.end();
 
@@ -157,7 +124,7 @@ impl Replicas {
     }
 
     /// Appends a batch of the quorum's leader.
-    pub fn append_fetched_metadata(
+    pub(crate) fn append_fetched_metadata(
         &mut self,
         metadata: &Metadata,
         step: &mut StepContext,
@@ -194,7 +161,7 @@ impl Replicas {
     }
 
     /// Raises the high watermark to that of the quorum, as far as this broker's disk has the records.
-    pub fn commit_metadata(&mut self, high_watermark: Offset) {
+    pub(crate) fn commit_metadata(&mut self, high_watermark: Offset) {
         let MetadataReplica { log, quorum_high_watermark, .. } = self.metadata_replica_mut();
         *quorum_high_watermark = high_watermark.max(*quorum_high_watermark);
 
@@ -211,7 +178,7 @@ impl Replicas {
     }
 
     /// Truncates records that the leader's log does not have.
-    pub fn truncate_metadata_log(&mut self, step: &mut StepContext, to: Offset) {
+    pub(crate) fn truncate_metadata_log(&mut self, step: &mut StepContext, to: Offset) {
         let replica = self.metadata_replica.as_mut().expect(IS_OPEN);
         replica.end_at_start = replica.end_at_start.min(to);
         replica.log.truncate(to, &mut self.tails);
@@ -220,7 +187,7 @@ impl Replicas {
     }
 
     /// Truncates the records that the disk has refused. Returns the new end.
-    pub fn undo_metadata_appends(&mut self, step: &mut StepContext, why: &str) -> Offset {
+    pub(crate) fn undo_metadata_appends(&mut self, step: &mut StepContext, why: &str) -> Offset {
         let log = &mut self.metadata_replica.as_mut().expect(IS_OPEN).log;
         let to = log.flushed().max(log.high_watermark());
         let had_more = to < log.end();
@@ -233,7 +200,7 @@ impl Replicas {
     }
 
     /// Restarts the log at the end of a snapshot.
-    pub fn restart_metadata_log(&mut self, step: &mut StepContext, at: OffsetAndEpoch) {
+    pub(crate) fn restart_metadata_log(&mut self, step: &mut StepContext, at: OffsetAndEpoch) {
         let replica = self.metadata_replica.as_mut().expect(IS_OPEN);
         replica.log.restart(at.end, Some(at.epoch), &mut self.tails);
         replica.quorum_high_watermark = at.end;
@@ -244,13 +211,13 @@ impl Replicas {
     }
 
     /// Does the same at the leader's snapshot, which commits all that precedes its end.
-    pub fn begin_at_fetched_snapshot(&mut self, step: &mut StepContext, at: OffsetAndEpoch) {
+    pub(crate) fn begin_at_fetched_snapshot(&mut self, step: &mut StepContext, at: OffsetAndEpoch) {
         self.restart_metadata_log(step, at);
         self.committed.insert(ID);
     }
 
     /// Deletes the records that a snapshot has replaced.
-    pub fn trim_metadata_log(&mut self, step: &mut StepContext, to: Offset) {
+    pub(crate) fn trim_metadata_log(&mut self, step: &mut StepContext, to: Offset) {
         let log = &mut self.metadata_replica.as_mut().expect(IS_OPEN).log;
 
         if log.raise_start(to) {
@@ -260,7 +227,7 @@ impl Replicas {
     }
 
     /// Has the next append begin a segment, since only whole segments are deleted.
-    pub fn roll_metadata_log(&mut self) {
+    pub(crate) fn roll_metadata_log(&mut self) {
         self.metadata_replica_mut().log.roll_next();
     }
 
@@ -270,13 +237,23 @@ impl Replicas {
     }
 
     /// Stores a snapshot of this broker's own image. [`MetadataEvent::SnapshotWritten`] follows.
-    pub fn store_own_snapshot(&mut self, step: &mut StepContext, of: OffsetAndEpoch, bytes: Bytes) {
+    pub(crate) fn store_own_snapshot(
+        &mut self,
+        step: &mut StepContext,
+        of: OffsetAndEpoch,
+        bytes: Bytes,
+    ) {
         self.metadata_replica_mut().bytes_since_snapshot = 0;
         self.store_snapshot(step, of, bytes);
     }
 
     /// Does the same for any snapshot.
-    pub fn store_snapshot(&mut self, step: &mut StepContext, of: OffsetAndEpoch, bytes: Bytes) {
+    pub(crate) fn store_snapshot(
+        &mut self,
+        step: &mut StepContext,
+        of: OffsetAndEpoch,
+        bytes: Bytes,
+    ) {
         let op = StoreOp::Snapshot { log: ID, at: of.end, epoch: of.epoch, bytes };
         self.lanes.store_and_wait(step, op, Completion::Snapshot);
     }
@@ -284,7 +261,7 @@ impl Replicas {
     /// Prepares the disk for a fetched snapshot. [`MetadataEvent::ReadyForSnapshot`] follows.
     ///
     /// The restart at that snapshot advances the metadata's recovery point, which must not pass the partitions'.
-    pub fn prepare_for_snapshot(&mut self, step: &mut StepContext) {
+    pub(crate) fn prepare_for_snapshot(&mut self, step: &mut StepContext) {
         if self.lanes.layout.has_metadata_lane {
             self.move_recovery_point(step, Completion::BeforeSnapshot);
         } else {
@@ -293,22 +270,22 @@ impl Replicas {
     }
 
     /// Stores the election state. [`MetadataEvent::ElectionStored`] follows.
-    pub fn store_election(&mut self, step: &mut StepContext, write: WriteId, state: Bytes) {
+    pub(crate) fn store_election(&mut self, step: &mut StepContext, write: WriteId, state: Bytes) {
         self.lanes.store_and_wait(step, StoreOp::Election { state }, Completion::Election(write));
     }
 
     /// Stores a new id of the data directory. [`MetadataEvent::DirectoryStored`] follows.
-    pub fn store_directory_id(&mut self, step: &mut StepContext, directory_id: DirectoryId) {
+    pub(crate) fn store_directory_id(&mut self, step: &mut StepContext, directory_id: DirectoryId) {
         self.lanes.store_and_wait(step, StoreOp::Directory { directory_id }, Completion::Directory);
     }
 
     /// Creates or removes a file whose presence is all that it says.
-    pub fn store_flag(&mut self, step: &mut StepContext, file: StateFile, is_set: bool) {
+    pub(crate) fn store_flag(&mut self, step: &mut StepContext, file: StateFile, is_set: bool) {
         self.lanes.store(step, StoreOp::Remember(file, is_set.then(Bytes::new)));
     }
 
     /// Reads records for another node. [`MetadataEvent::Read`] follows.
-    pub fn read_metadata_for(
+    pub(crate) fn read_metadata_for(
         &mut self,
         step: &mut StepContext,
         range: LogRange,

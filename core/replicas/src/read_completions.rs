@@ -1,26 +1,21 @@
-//! The results of reads from disk, each passed to the part that has asked for it.
+//! Replays of logs, and the results of all reads from disk, each passed to the part that has asked for it.
+
+use std::ops::Range;
 
 use quipu_metadata::Metadata;
-use quipu_protocol::ids::{LoadId, LookupId};
+use quipu_protocol::ids::{LoadId, LogId, LogRange, LookupId, Offset};
 use quipu_protocol::record::Batch;
 use quipu_step::step_context::StepContext;
 use quipu_storage::error::ReadError;
-use quipu_storage::ops::Found;
 
 use crate::api::list_offsets;
 use crate::damage::scrubber;
 use crate::disks::{disk_timing, move_copy};
+use crate::events::{Event, Looked, MetadataEvent};
 use crate::log_loads::{Load, LoadPurpose};
-use crate::metadata_replica::MetadataEvent;
 use crate::replication::old_records;
 use crate::tiered::time_search;
-use crate::{Event, Replicas, replication};
-
-/// The result of a search by time.
-pub type Looked = Result<Option<Found>, ReadError>;
-
-/// The result of a read.
-pub type Loaded = Result<Vec<Batch>, ReadError>;
+use crate::{Replicas, replication};
 
 impl Replicas {
     /// Handles the result of a search by time. Returns it if the search has ended, and was not for ListOffsets.
@@ -76,5 +71,29 @@ impl Replicas {
                 replication::leader::follower_read(metadata, self, step, answer, log, from, result)
             }
         }
+    }
+
+    /// Reads the first piece of these offsets, to replay them. `Event::ReadForReplay` follows.
+    pub(crate) fn replay(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        log: LogId,
+        offsets: Range<Offset>,
+    ) {
+        let Range { start: from, end: upto } = offsets;
+        let max_bytes = metadata.bounds().replay_bytes;
+
+        let range = LogRange { log, from, below: upto, max_bytes, at_least_one: true };
+        self.loads.read(step, range, LoadPurpose::Replay(upto));
+    }
+
+    /// Cancels the reads of a log: their results are ignored. Reads for followers continue, since
+    /// the other partitions in the same answer wait for them. So does the read of a move.
+    pub(crate) fn cancel_replay(&mut self, log: LogId) {
+        self.loads.under_way.retain(|_, load| {
+            load.log != log
+                || matches!(load.purpose, LoadPurpose::Follower(..) | LoadPurpose::Move(_))
+        });
     }
 }

@@ -11,9 +11,10 @@ use quipu_log::replica::offset_queue::Waiters;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::log_comparison;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, Offset};
+use quipu_protocol::wire::ErrorCode;
 use quipu_step::log_line::{LogLine, Subject};
 
-use crate::cleanup::compaction::CompactionFailure;
+use crate::cleanup::compaction_state::CompactionFailure;
 use crate::condition::Condition;
 use crate::damage::truncation_reports::StartTruncation;
 use crate::fetch::fetch_id::FetchId;
@@ -155,6 +156,17 @@ impl Replica {
             && (is_unseen || self.last_epoch().max(compared_in) < Some(since))
     }
 
+    /// Checks the leader epoch that a client knows. With another epoch, the client must look up the
+    /// leader again (KIP-320).
+    pub(crate) fn check_epoch(&self, known: i32) -> Result<(), ErrorCode> {
+        match known {
+            -1 => Ok(()),
+            older if older < self.epoch.0 => Err(ErrorCode::FENCED_LEADER_EPOCH),
+            newer if newer > self.epoch.0 => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
+            _ => Ok(()),
+        }
+    }
+
     /// Removes and returns all requests that wait for the high watermark, the low watermark or a
     /// flush.
     pub(crate) fn take_waiting(&mut self) -> Vec<AnswerPart> {
@@ -180,4 +192,17 @@ impl Replica {
         let start = self.heard.1.min(self.log.high_watermark());
         (moved, Some(start).filter(|start| *start > self.log.start()))
     }
+}
+
+/// The metadata log on this broker.
+pub(crate) struct MetadataReplica {
+    pub(crate) log: Log,
+    /// The high watermark of the quorum. It applies here only up to the flushed offset.
+    pub(crate) quorum_high_watermark: Offset,
+    /// The log end offset when this run began, or the offset to which the log was truncated since.
+    pub(crate) end_at_start: Offset,
+    /// The bytes that were appended since the last snapshot.
+    pub(crate) bytes_since_snapshot: u64,
+    /// Whether the log has changed since the quorum last looked at it.
+    pub(crate) has_changed: bool,
 }

@@ -7,7 +7,6 @@ use quipu_log::replica::Role;
 use quipu_log::replica::follower::Following;
 use quipu_log::replica::leader::{Leadership, Leading};
 use quipu_metadata::Metadata;
-use quipu_metadata::cache::delta::MetadataDelta;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
@@ -17,78 +16,24 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::ops::StoreOp;
 use quipu_storage::placement::LogDirState;
 
+use crate::Replicas;
 use crate::cleanup::deletions::Deletion;
 use crate::cleanup::unassigned::Unassigned;
 use crate::damage::loss_ledger::Loss;
 use crate::damage::{salvaged_transactions, staying_replicas};
 use crate::disks::log_placement;
-use crate::periodic_tasks::PeriodicTask;
+use crate::events::Event;
 use crate::replica::{NO_ROLE, Replica};
 use crate::replication::{leader_updates, throttled_replicas};
+use crate::task_timers::PeriodicTask;
 use crate::tiered::lost_history;
 use crate::waiting::completion::WaitingRequests;
-use crate::{Event, Replicas, startup};
 
 /// What becomes of the writes that wait for a commit when a leader epoch ends.
 #[derive(Clone, Copy)]
 enum Waiting {
     Fails,
     Stays,
-}
-
-impl Replicas {
-    /// Follows a change of the metadata, after its deleted topics: the configs, the brokers and the partitions.
-    pub fn apply(&mut self, metadata: &Metadata, step: &mut StepContext, delta: &MetadataDelta) {
-        if delta.records.is_none() {
-            self.forgotten.missed_history(metadata.image().next_producer_id());
-        }
-        if delta.has_new_configs || !delta.configured_topics.is_empty() {
-            throttled_replicas::throttle_changed(metadata, &mut self.replication);
-        }
-
-        // Both may change who can be in sync, and what is committed.
-        if delta.has_new_configs || !delta.brokers.is_empty() {
-            let led = self.partitions.iter().filter(|(_, it)| matches!(it.role, Role::Leads(_)));
-            self.touched.extend(led.map(|(log, _)| *log));
-        }
-        for topic in &delta.configured_topics {
-            self.touched.extend(self.logs_of(*topic));
-        }
-
-        for log in &delta.partitions {
-            settle_partition(metadata, self, step, *log);
-        }
-    }
-}
-
-/// Brings a partition in line with the metadata: creates it, and takes this broker's
-/// role in it.
-fn settle_partition(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    step: &mut StepContext,
-    log: LogId,
-) {
-    let Some(state) = metadata.image().partition(log) else { return };
-    let is_assigned = state.replicas.contains(&metadata.me());
-
-    match replicas.partitions.get(&log) {
-        Some(_) => {
-            count_changes(metadata, replicas, log, state);
-            take_role(metadata, replicas, step, log, state);
-        }
-        None if is_assigned => {
-            let topic = metadata.image().topic_by_id(log.topic);
-            let name = topic.map(|it| it.name.clone()).unwrap_or_default();
-
-            if replicas.found.is_opening {
-                startup::open_partition(metadata, replicas, step, log, name, state.leader_epoch);
-            } else {
-                make_log(metadata, replicas, step, Replica::new(Log::empty(log), name));
-            }
-        }
-        None => {}
-    }
 }
 
 /// Ends this broker's part in a partition. The log stays until the collector removes it, or it is
@@ -101,13 +46,16 @@ fn unassign(metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext
     replica.is_unrecorded &= !replica.is_compared();
     // It takes a role again even if it returns within the epoch that it knows.
     replica.epoch = NO_ROLE;
-    let parked = WaitingRequests::fetches_at(replica);
 
     // The other replicas have what was appended here, or may have it, so no client is told that it
     // is missing.
-    let why = "the partition is not assigned to this broker any more";
-    parked.refuse(metadata, replicas, step, ErrorCode::NOT_LEADER_OR_FOLLOWER, why);
     give_up_role(metadata, replicas, step, log, Waiting::Fails);
+
+    // Consumers may also wait at a follower.
+    let replica = replicas.partitions.get_mut(&log).expect("a partition that is here");
+    let why = "the partition is not assigned to this broker any more";
+    let parked = WaitingRequests::fetches_at(replica);
+    parked.refuse(metadata, replicas, step, ErrorCode::NOT_LEADER_OR_FOLLOWER, why);
 
     replicas.changed_for_followers.push(log);
     replicas.tasks.run_soon(step.now.mono, PeriodicTask::Collection);
@@ -153,27 +101,8 @@ pub(crate) fn open(
     }
 }
 
-/// Counts how the new state of a partition that this broker leads differs from the one that it
-/// has acted on.
-fn count_changes(metadata: &Metadata, replicas: &mut Replicas, log: LogId, state: &PartitionState) {
-    let Some(partition) =
-        replicas.partitions.get(&log).filter(|_| state.leader == Some(metadata.me()))
-    else {
-        return;
-    };
-
-    let changes = &mut replicas.counters.changes;
-    if let Role::Leads(leading) = &partition.role {
-        changes.isr_shrinks += u64::from(state.isr.len() < leading.isr().len());
-        changes.isr_expands += u64::from(state.isr.len() > leading.isr().len());
-    }
-
-    let is_unclean = metadata.image().unclean_election(log) == Some(state.leader_epoch);
-    changes.unclean_elections += u64::from(is_unclean && partition.epoch < state.leader_epoch);
-}
-
 /// Takes the role that the metadata gives this broker in a partition that it has.
-fn take_role(
+pub(crate) fn take_role(
     metadata: &Metadata,
     replicas: &mut Replicas,
     step: &mut StepContext,

@@ -6,6 +6,7 @@ use quipu_protocol::ids::{ConnId, LogId, Offset};
 use quipu_protocol::time::Instant;
 use quipu_step::step_context::{StepContext, earliest};
 
+use crate::completion::Completion;
 use crate::damage::scrubber;
 use crate::disks::{disk_timing, log_placement, move_copy, moves, truncate_retry};
 use crate::fetch::delayed_fetches;
@@ -93,7 +94,7 @@ impl Replicas {
     }
 
     /// Has the watermarks and the ISR of a partition checked before the step ends.
-    pub fn touch(&mut self, log: LogId) {
+    pub(crate) fn touch(&mut self, log: LogId) {
         self.touched.insert(log);
     }
 
@@ -153,14 +154,19 @@ impl Replicas {
     }
 
     /// Stores what a start would otherwise have to rebuild, before an orderly stop.
-    pub fn prepare_to_stop(&mut self, metadata: &Metadata, step: &mut StepContext) {
+    pub(crate) fn prepare_to_stop(&mut self, metadata: &Metadata, step: &mut StepContext) {
         moves::stop(self, step);
         self.snapshot_producers(step);
         self.keep_high_watermarks(metadata, step);
     }
 
     /// Sends the last checkpoint. Unless it is `clean`, the next start is like one after a crash.
-    pub fn close(&mut self, step: &mut StepContext, clean: bool) {
-        self.lanes.close(step, clean);
+    pub(crate) fn close(&mut self, step: &mut StepContext, clean: bool) {
+        let who = match self.lanes.layout.has_metadata_lane {
+            true => Completion::RecordsClosed { clean },
+            false => Completion::Stop,
+        };
+
+        self.lanes.close(step, clean, who);
     }
 }

@@ -3,6 +3,7 @@
 
 use std::fmt::Display;
 
+use quipu_lanes::lane::{Append, Waiter};
 use quipu_log::replica::Role;
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::state_topic::StateTopic;
@@ -13,15 +14,15 @@ use quipu_storage::error::LogDirFailure;
 use quipu_storage::lanes::METADATA_DIR;
 use quipu_storage::ops::{LogFailure, Stored};
 
+use crate::Replicas;
 use crate::cleanup::{kept_records, log_start};
+use crate::completion::Completion;
 use crate::damage::outdated_logs;
 use crate::disks::failing_logs::Access;
 use crate::disks::{disk_errors, disk_timing, move_copy, moves, offline_dirs};
-use crate::lanes::lane::{Append, Completion};
-use crate::metadata_replica::MetadataEvent;
+use crate::events::{Event, MetadataEvent};
 use crate::replication::follower_log;
 use crate::waiting::completion;
-use crate::{Event, Replicas};
 
 impl Replicas {
     /// Handles the end of a round of disk operations.
@@ -206,7 +207,7 @@ fn wait_ended(
     metadata: &Metadata,
     replicas: &mut Replicas,
     step: &mut StepContext,
-    waiting: Completion,
+    waiting: Waiter<Completion>,
     stored: &Stored,
 ) {
     let Some((waiting, kept)) = replicas.lanes.wait_ended(step, waiting, stored.kept) else {
@@ -219,7 +220,7 @@ fn wait_ended(
             completion::deletion_failed(metadata, replicas, step, answer)
         }
         Completion::Answer(answer) => completion::part_is_done(metadata, replicas, step, answer),
-        Completion::Nothing | Completion::Barrier(_) => {}
+        Completion::Nothing => {}
         Completion::StallTest => disk_timing::test_ended(metadata, replicas, step),
         Completion::Placements if stored.lacks_placements => {
             placements_failed(metadata, replicas, step)
@@ -242,7 +243,9 @@ fn wait_ended(
         Completion::CompactionSaved => replicas.compaction_saved(metadata, step, kept),
         Completion::CopyFinished(log) => outdated_logs::copy_finished(replicas, step, log, kept),
         Completion::Directory => replicas.emit(MetadataEvent::DirectoryStored),
-        Completion::RecordsClosed { clean } if kept => replicas.lanes.close_metadata(step, clean),
+        Completion::RecordsClosed { clean } if kept => {
+            replicas.lanes.close_metadata(step, clean, Completion::Stop)
+        }
         Completion::RecordsClosed { .. } | Completion::Stop => step.emit(Effect::Stopped),
     }
 }

@@ -185,6 +185,7 @@ impl UndeleteArgs {
     fn find<'a>(&self, bucket: &'a Bucket, import: &Import) -> Result<DeletedTopic<'a>, Failure> {
         let timeout = self.cluster.timeout();
         let mut wait = Wait::begin();
+        let mut stored_bytes = 0;
 
         loop {
             let options = RestoreOptions {
@@ -207,6 +208,10 @@ impl UndeleteArgs {
 
             let has_paused = match &found {
                 Ok(topic) if !topic.has_all_ends() => {
+                    // Large ends take longer than the timeout, so it counts from the last one.
+                    if std::mem::replace(&mut stored_bytes, topic.bytes()) < topic.bytes() {
+                        wait.begun = Instant::now();
+                    }
                     wait.pause(timeout, "the ends of the partitions to reach the bucket")
                 }
                 Err(

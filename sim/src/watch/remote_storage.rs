@@ -30,6 +30,7 @@ impl Watch {
     pub(super) fn note_tiers(&mut self, scene: &Scene<'_>, effect: &Effect) {
         if let Effect::Store { op: StoreOp::Trim { log, start }, .. } = effect
             && let Some(topic) = scene.broker.image().topic_by_id(log.topic)
+            && start.0 > 0
             && self.is_deletion(topic, *log, *start)
         {
             self.removed.push((TopicPartition::new(topic.name.as_str(), log.partition), start.0));

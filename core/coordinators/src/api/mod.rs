@@ -10,7 +10,7 @@ mod write_txn_markers;
 use quipu_metadata::Metadata;
 use quipu_protocol::wire::Request as Api;
 use quipu_protocol::wire::messages::write_txn_markers::WriteTxnMarkersRequest;
-use quipu_replicas::Replicas;
+use quipu_replicas::CoordinatorLogs;
 use quipu_step::peer::request_details::RequestDetails;
 use quipu_step::request_context::RequestContext;
 
@@ -23,7 +23,7 @@ impl Coordinators {
         &mut self,
         context: RequestContext,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         api: Api,
     ) {
         let from = &Requester::of(&context);
@@ -72,7 +72,7 @@ impl Coordinators {
         &mut self,
         context: RequestContext,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         request: WriteTxnMarkersRequest,
         details: &RequestDetails,
     ) {

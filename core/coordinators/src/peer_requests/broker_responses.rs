@@ -6,7 +6,7 @@ use quipu_metadata::Metadata;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::ApiKey;
 use quipu_protocol::wire::frame::decode_response;
-use quipu_replicas::Replicas;
+use quipu_replicas::CoordinatorLogs;
 use quipu_step::peer::frames;
 use quipu_step::share::snapshot::Verdict;
 use quipu_step::step_context::StepContext;
@@ -20,7 +20,7 @@ impl Coordinators {
     pub fn broker_responded(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         run: Incarnation,
         number: u64,
@@ -40,7 +40,7 @@ impl Coordinators {
     pub fn broker_requests_lost(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         broker: BrokerId,
     ) {

@@ -6,7 +6,7 @@ use quipu_base::caller::{Client, ReplyTo};
 use quipu_metadata::Metadata;
 use quipu_protocol::wire::Response;
 use quipu_protocol::wire::version_flags::VersionFlags;
-use quipu_replicas::Replicas;
+use quipu_replicas::CoordinatorLogs;
 use quipu_step::reply::reply;
 use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
@@ -14,7 +14,7 @@ use quipu_step::step_context::StepContext;
 /// The parts of this broker that the coordinators work with, and the current step.
 pub(crate) struct Node<'a, 'step> {
     pub metadata: &'a Metadata,
-    pub replicas: &'a mut Replicas,
+    pub replicas: &'a mut dyn CoordinatorLogs,
     pub step: &'a mut StepContext<'step>,
 }
 

@@ -10,7 +10,7 @@ use quipu_protocol::record::control::{Marker, Outcome};
 use quipu_protocol::record::iter::Record;
 use quipu_protocol::record::{Batch, Records};
 use quipu_protocol::wire::ErrorCode;
-use quipu_replicas::{Access, Loaded, Replicas};
+use quipu_replicas::{Access, CoordinatorLogs, Loaded, Replicas};
 use quipu_step::log_line::Subject;
 use quipu_step::share::snapshot::Verdict;
 use quipu_step::step_context::StepContext;
@@ -92,7 +92,7 @@ impl Coordinators {
     pub fn lead_shard(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         log: LogId,
     ) {
@@ -130,7 +130,7 @@ impl Coordinators {
     pub fn shard_flushed(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         log: LogId,
         flushed: Offset,
@@ -145,7 +145,7 @@ impl Coordinators {
     pub fn shard_read(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         log: LogId,
         upto: Offset,
@@ -175,7 +175,7 @@ impl Coordinators {
     pub fn reload_shard(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         log: LogId,
     ) {

@@ -3,7 +3,7 @@
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_protocol::ids::{LogId, Offset};
-use quipu_replicas::Replicas;
+use quipu_replicas::CoordinatorLogs;
 use quipu_step::peer::message::PeerMessage;
 use quipu_step::pending_replies::ReceivedRequest;
 use quipu_step::share::snapshot::{ShareStateRequest, Verdict};
@@ -23,7 +23,7 @@ impl Coordinators {
     pub fn serve_share_state(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         asker: ReceivedRequest,
         group: &str,

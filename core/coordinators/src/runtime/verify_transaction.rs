@@ -18,7 +18,7 @@ use quipu_protocol::wire::messages::add_partitions_to_txn::{
 };
 use quipu_protocol::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
 use quipu_protocol::wire::{ErrorCode, Request as Api, Response};
-use quipu_replicas::{Refusals, Replicas};
+use quipu_replicas::{CoordinatorLogs, Refusals};
 use quipu_step::authorization::refusals::refusal;
 use quipu_step::interface::Produce;
 use quipu_step::peer::request_details::{DETAILS_LEVEL, RequestDetails};
@@ -44,7 +44,7 @@ impl Coordinators {
         &mut self,
         context: RequestContext,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         produce: Produce,
     ) {
         let write = TxnWrite::Produce(Requester::of(&context), produce);

@@ -5,7 +5,7 @@ use quipu_base::config::group_table::OffsetReset;
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::LookupId;
 use quipu_protocol::time::Timestamp;
-use quipu_replicas::{Looked, Replicas, Wanted};
+use quipu_replicas::{CoordinatorLogs, Looked, Wanted};
 use quipu_step::step_context::StepContext;
 use quipu_storage::ops::Lookup;
 
@@ -51,7 +51,7 @@ impl Coordinators {
     pub fn share_start_found(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         lookup: LookupId,
         result: Looked,

@@ -11,7 +11,7 @@ use quipu_protocol::record::check::{CheckContext, check};
 use quipu_protocol::record::compress::CEILING_BYTES;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::version_flags::VersionFlags;
-use quipu_replicas::{Refusals, Replicas};
+use quipu_replicas::{CoordinatorLogs, Refusals};
 use quipu_step::interface::{Produce, ProduceTopic};
 use quipu_step::pending_replies::ReceivedRequest;
 use quipu_step::request_context::RequestContext;
@@ -73,7 +73,7 @@ impl Coordinators {
     pub fn append_dead_letters(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         asker: ReceivedRequest,
         log: LogId,

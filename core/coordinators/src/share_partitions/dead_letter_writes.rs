@@ -19,7 +19,7 @@ use quipu_protocol::ids::{LoadId, LogId, LogRange, Offset};
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::Response;
-use quipu_replicas::Replicas;
+use quipu_replicas::CoordinatorLogs;
 use quipu_step::interface::Effect;
 use quipu_step::log_line::Subject;
 use quipu_step::peer::message::{Carried, PeerMessage, ToController, TopicShape};
@@ -55,7 +55,7 @@ impl Coordinators {
     pub fn dead_letters_built(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         load: LoadId,
         result: Result<DeadLetters, ReadError>,

@@ -7,7 +7,7 @@ use quipu_base::config::group_protocols::ShareRules;
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::{LoadId, LogRange};
 use quipu_protocol::record::Batch;
-use quipu_replicas::Replicas;
+use quipu_replicas::CoordinatorLogs;
 use quipu_step::interface::Effect;
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
@@ -78,7 +78,7 @@ impl Coordinators {
     pub fn share_read(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CoordinatorLogs,
         step: &mut StepContext,
         load: LoadId,
         result: Result<Chunks, ReadError>,

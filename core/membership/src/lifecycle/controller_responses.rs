@@ -2,7 +2,7 @@
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::heartbeats::BrokerControlState;
-use quipu_replicas::Replicas;
+use quipu_replicas::MetadataStore;
 use quipu_step::peer::message::FromController;
 use quipu_step::step_context::StepContext;
 
@@ -14,7 +14,7 @@ impl Membership {
     pub fn controller_message(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
         message: FromController,
     ) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quipu_metadata::Metadata;
 use quipu_protocol::wire::Request as Api;
-use quipu_replicas::Replicas;
+use quipu_replicas::{MetadataStore, Replicas};
 use quipu_step::interface::{HeldRequest, Request};
 use quipu_step::step_context::StepContext;
 
@@ -26,7 +26,7 @@ const STILL_STARTING: &str = "this broker is still starting, so the client shoul
 /// Notes whether a controller answers, and which followers fetch. It runs with each heartbeat.
 pub(crate) fn check(
     metadata: &Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) {
@@ -75,7 +75,7 @@ fn close_held(membership: &mut Membership, step: &mut StepContext) {
 
 /// Notes that the active controller has answered a heartbeat of this run.
 pub(crate) fn controller_answered(
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) {

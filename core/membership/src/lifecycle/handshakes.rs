@@ -10,7 +10,7 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cache::phase::Phase;
 use quipu_metadata::cluster::registered_broker::{DirectoryId, lacks_mark};
 use quipu_protocol::ids::BrokerId;
-use quipu_replicas::Replicas;
+use quipu_replicas::MetadataStore;
 use quipu_step::interface::Effect;
 use quipu_step::log_line::Subject;
 use quipu_step::peer::handshake::PeerIdentity;
@@ -52,7 +52,7 @@ impl Membership {
     pub fn runs_on_older_copy(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
         directory: DirectoryId,
         incarnation: u64,

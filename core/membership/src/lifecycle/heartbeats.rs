@@ -9,7 +9,7 @@ use quipu_metadata::cluster::heartbeats::Heartbeat;
 use quipu_metadata::cluster::registered_broker::incarnation;
 use quipu_metadata::cluster::remembered_settings::REMEMBERING_LEVEL;
 use quipu_protocol::time::Timestamp;
-use quipu_replicas::Replicas;
+use quipu_replicas::MetadataStore;
 use quipu_step::peer::message::{PeerMessage, Report, ToController};
 use quipu_step::step_context::StepContext;
 
@@ -22,7 +22,7 @@ use crate::{Event, Membership, forwarding};
 /// Sends the next heartbeat, or the request to be registered, and schedules the one after it.
 pub(crate) fn beat(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) {
@@ -118,7 +118,7 @@ impl Membership {
     pub fn begin_new_run(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
     ) {
         // Writing the election state again gives the new run a number of its own.

@@ -10,7 +10,7 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cluster::registered_broker::MAX_RUNS;
 use quipu_metadata::quorum::{ElectionState, Quorum};
 use quipu_protocol::time::Instant;
-use quipu_replicas::Replicas;
+use quipu_replicas::MetadataStore;
 use quipu_step::step_context::StepContext;
 use quipu_storage::ops::BothSlotsDamaged;
 
@@ -36,7 +36,7 @@ pub(crate) fn runs_kept(metadata: &Metadata, membership: &mut Membership, step: 
 /// Returns whether this run may register: it must be stored on disk first.
 pub(crate) fn may_register(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) -> bool {
@@ -50,7 +50,7 @@ pub(crate) fn may_register(
 /// Marks the data directory if a mark is due.
 pub(crate) fn mark_directory(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) {
@@ -69,7 +69,7 @@ pub(crate) fn mark_directory(
 
 fn keep_run(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     run: u64,

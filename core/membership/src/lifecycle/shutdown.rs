@@ -4,7 +4,7 @@
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::phase::Phase;
 use quipu_metadata::quorum::Quorum;
-use quipu_replicas::Replicas;
+use quipu_replicas::MetadataStore;
 use quipu_step::interface::Effect;
 use quipu_step::step_context::StepContext;
 
@@ -18,7 +18,7 @@ const HANDOVER_MS: i64 = 7_000;
 /// Stops without waiting for other brokers.
 pub(crate) fn stop_at_once(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) {
@@ -58,7 +58,7 @@ fn is_left_alone(membership: &Membership) -> bool {
 /// Handles the member's deadlines: the next heartbeat and the end of the hand-over.
 pub(crate) fn wake_member(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) {
@@ -96,7 +96,7 @@ impl Membership {
     pub fn stop(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
     ) {
         if metadata.is_dead() {

@@ -8,7 +8,7 @@ use quipu_metadata::quorum::{Output, Quorum};
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::time::Instant;
-use quipu_replicas::{Access, MetadataEvent, Replicas};
+use quipu_replicas::{Access, MetadataEvent, MetadataStore};
 use quipu_step::interface::Note;
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
@@ -20,7 +20,7 @@ use crate::{Event, Membership, decided_answers};
 /// Tells the quorum something, and carries out everything that follows from it.
 pub(crate) fn drive_quorum(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     tell: impl FnOnce(&mut Quorum, Instant, &Log, &mut Vec<Output>),
@@ -58,7 +58,7 @@ impl Membership {
     pub fn metadata_log_changed(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
     ) {
         drive_quorum(metadata, replicas, self, step, |quorum, now, log, out| {
@@ -70,7 +70,7 @@ impl Membership {
     pub fn resign(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
     ) {
         drive_quorum(metadata, replicas, self, step, |quorum, now, _, out| quorum.resign(now, out));
@@ -80,7 +80,7 @@ impl Membership {
     pub fn disk_event(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
         event: MetadataEvent,
     ) {
@@ -122,7 +122,7 @@ impl Membership {
 /// Truncates the metadata log to its durable end, after an append has found the disk full.
 fn undo_failed_appends(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     why: &str,
@@ -149,7 +149,7 @@ fn undo_failed_appends(
 /// Handles the end of a snapshot write. `done` is true if the snapshot is on disk.
 fn snapshot_stored(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     done: bool,
@@ -196,7 +196,7 @@ fn snapshot_stored(
 
 fn carry_out_quorum(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     output: Output,
@@ -254,7 +254,7 @@ fn carry_out_quorum(
 /// in vain.
 fn metadata_leader(
     metadata: &Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     epoch: LeaderEpoch,
@@ -293,7 +293,7 @@ fn metadata_leader(
 /// fetch requests them again.
 fn take_metadata(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     batches: &[Batch],
@@ -328,7 +328,7 @@ fn take_metadata(
 /// as this broker knows.
 fn truncate_metadata(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     to: Offset,

@@ -6,7 +6,7 @@ use quipu_metadata::quorum::messages::{Body, Message, Piece, QuorumAnswer};
 use quipu_metadata::quorum::{ServingPiece, ServingRecords};
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::record::Batch;
-use quipu_replicas::Replicas;
+use quipu_replicas::MetadataStore;
 use quipu_step::interface::Effect;
 use quipu_step::log_line::Subject;
 use quipu_step::peer::message::PeerMessage;
@@ -25,7 +25,7 @@ const PIECES_BETWEEN: u64 = 20;
 /// Answers another node's fetch.
 pub(crate) fn answer_metadata_fetch(
     metadata: &Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     step: &mut StepContext,
     serving: ServingRecords,
 ) {
@@ -45,7 +45,7 @@ pub(crate) fn answer_metadata_fetch(
 /// the epoch shows it.
 pub(crate) fn metadata_read(
     metadata: &Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     metadata_log: &mut MetadataLog,
     step: &mut StepContext,
     serving: ServingRecords,

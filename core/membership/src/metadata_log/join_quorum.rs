@@ -7,7 +7,7 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cluster::broker_settings::BrokerSettings;
 use quipu_metadata::quorum::{Config, ElectionState, Quorum, QuorumTimeouts, Voter, Voters};
 use quipu_protocol::ids::LeaderEpoch;
-use quipu_replicas::Replicas;
+use quipu_replicas::{MetadataStore, Replicas};
 use quipu_step::interface::Effect;
 use quipu_step::step_context::StepContext;
 
@@ -27,7 +27,7 @@ const LEADS_AFTER: Duration = Duration::from_millis(1_500);
 /// Joins the quorum, once the metadata on this broker's disk is replayed.
 pub(crate) fn join(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) {

@@ -11,7 +11,7 @@ use quipu_metadata::cluster::records::{ConfigOwner, MetadataRecord};
 use quipu_metadata::cluster::view::ControllerView;
 use quipu_metadata::quorum::Quorum;
 use quipu_protocol::ids::LeaderEpoch;
-use quipu_replicas::Replicas;
+use quipu_replicas::{MetadataStore, Replicas};
 use quipu_step::step_context::StepContext;
 use quipu_storage::ops::StateFile;
 
@@ -31,7 +31,7 @@ const MAX_LEADER_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX / 2);
 
 /// Lets `--recover-quorum` count only once, however many starts have it.
 pub(crate) fn check_flag(
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     metadata_log: &mut MetadataLog,
     step: &mut StepContext,
 ) {
@@ -168,7 +168,7 @@ fn safeguards(
 /// registration of this run proves that another leader still has a majority.
 pub(crate) fn quorum_works(
     metadata: &Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     metadata_log: &mut MetadataLog,
     step: &mut StepContext,
 ) {

@@ -9,7 +9,7 @@ use quipu_metadata::quorum::messages::Piece;
 use quipu_metadata::quorum::recovery_messages::{NodeState, RecoveryMessage};
 use quipu_metadata::quorum::snapshot_pieces::Gathering;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId};
-use quipu_replicas::Replicas;
+use quipu_replicas::{MetadataStore, Replicas};
 use quipu_step::peer::message::PeerMessage;
 use quipu_step::step_context::StepContext;
 
@@ -28,7 +28,7 @@ const PIECE_BYTES: usize = 1 << 20;
 /// Asks the other nodes again, and goes on once they had their time. Each heartbeat calls this.
 pub(crate) fn advance(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) {
@@ -106,7 +106,7 @@ impl Membership {
     pub fn recovery_message(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
         from: BrokerId,
         message: RecoveryMessage,
@@ -179,7 +179,7 @@ fn piece(
 
 /// Adds a piece, and stores the metadata once it is complete. Returns the next byte to ask for.
 fn take_piece(
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     piece: &Piece,

@@ -12,7 +12,7 @@ use quipu_metadata::cache::phase::Phase;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
 use quipu_protocol::record::Batch;
-use quipu_replicas::{Loaded, Replicas};
+use quipu_replicas::{Loaded, MetadataStore};
 use quipu_step::interface::Effect;
 use quipu_step::step_context::StepContext;
 use quipu_storage::error::ReadError;
@@ -29,7 +29,7 @@ impl Membership {
     pub fn replay_loaded(
         &mut self,
         metadata: &mut Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
         upto: Offset,
         result: Loaded,
@@ -80,7 +80,7 @@ fn replay(metadata: &mut Metadata, batch: &Batch) -> Result<(), BatchError> {
 /// Handles records that a later attempt could not read either.
 fn replay_failed(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     why: String,
@@ -106,7 +106,7 @@ fn load_failed(
 /// metadata.
 fn metadata_unusable(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     cause: &UnusableLog,
@@ -162,7 +162,7 @@ fn restore_snapshot(
 /// Handles the first wake: opens the metadata log, or creates it.
 pub(crate) fn begin(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) {
@@ -214,7 +214,7 @@ pub(crate) fn begin(
 /// the log may also extend beyond the snapshot, with another history.
 fn begin_behind_snapshot(
     metadata: &Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     step: &mut StepContext,
     found: &RecoveredLog,
 ) {
@@ -246,7 +246,7 @@ fn begin_behind_snapshot(
 
 fn make_metadata_log(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) {
@@ -258,7 +258,7 @@ fn make_metadata_log(
 /// Begins the election once the metadata log is replayed.
 fn replayed(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
 ) {

@@ -12,7 +12,7 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_protocol::ids::Offset;
 use quipu_protocol::record::batch::crc32c;
-use quipu_replicas::Replicas;
+use quipu_replicas::MetadataStore;
 use quipu_step::step_context::StepContext;
 
 use crate::Membership;
@@ -54,7 +54,7 @@ impl Snapshots {
 /// Stores the leader's snapshot, which has arrived completely. Returns false if it cannot be
 /// decoded, or another snapshot is being written.
 pub(crate) fn keep_fetched_snapshot(
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     metadata_log: &mut MetadataLog,
     step: &mut StepContext,
     of: OffsetAndEpoch,
@@ -80,7 +80,7 @@ pub(crate) fn keep_fetched_snapshot(
 /// one from now on.
 pub(crate) fn begin_at_snapshot(
     metadata: &mut Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     membership: &mut Membership,
     step: &mut StepContext,
     of: OffsetAndEpoch,
@@ -116,7 +116,7 @@ impl Membership {
     pub fn store_snapshot(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn MetadataStore,
         step: &mut StepContext,
     ) {
         if metadata.is_alone() {
@@ -129,7 +129,7 @@ impl Membership {
 
 /// Stores the metadata image of a standalone broker as a snapshot, and trims the metadata log
 /// up to it.
-fn keep_snapshot(metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext) {
+fn keep_snapshot(metadata: &Metadata, replicas: &mut dyn MetadataStore, step: &mut StepContext) {
     let (end, epoch) = metadata.position();
 
     if end > replicas.metadata_log().start() {
@@ -145,7 +145,7 @@ fn keep_snapshot(metadata: &Metadata, replicas: &mut Replicas, step: &mut StepCo
 /// Stores a snapshot of the current image. Once it is durable, the log is trimmed behind it.
 pub(crate) fn keep_own_snapshot(
     metadata: &Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn MetadataStore,
     metadata_log: &mut MetadataLog,
     step: &mut StepContext,
 ) {

@@ -121,7 +121,9 @@ pub fn fate(evidence: &Evidence<'_>) -> Fate {
     let diverges_at = leader.common_end.or(deleted_below).unwrap_or(offsets.start);
     let diverges_at = diverges_at.clamp(offsets.start, offsets.end);
 
-    if diverges_at < evidence.high {
+    // The stored high watermark of a log that has crashed may be too low.
+    let committed_below = if evidence.may_be_left_behind { offsets.end } else { evidence.high };
+    if diverges_at < committed_below {
         Fate::SetAside(Doubt::LeaderLacksRecords)
     } else {
         Fate::Remove { diverges_at }

@@ -3,7 +3,7 @@
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
 use quipu_protocol::ids::{LoadId, LogId, Offset};
-use quipu_replicas::Replicas;
+use quipu_replicas::CopiedLogs;
 use quipu_step::ends_order::SavedEnds;
 use quipu_step::step_context::StepContext;
 use quipu_storage::remote::object::RemoteObject;
@@ -19,7 +19,7 @@ impl Remote {
     pub fn job_ended(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CopiedLogs,
         step: &mut StepContext,
         job: LoadId,
         result: RemoteResult<RemoteOutcome>,
@@ -67,7 +67,12 @@ impl Remote {
     }
 
     /// Handles the result of uploading the ends of deleted logs.
-    pub fn ends_saved(&mut self, replicas: &mut Replicas, step: &mut StepContext, ends: SavedEnds) {
+    pub fn ends_saved(
+        &mut self,
+        replicas: &mut dyn CopiedLogs,
+        step: &mut StepContext,
+        ends: SavedEnds,
+    ) {
         self.has_work = true;
 
         match &ends.error {
@@ -119,7 +124,7 @@ impl Remote {
 /// Fails an upload whose last batch has another leader epoch than the log has there. No checksum
 /// covers that field, and the catalog would take the log for one that has lost records.
 fn refuse_wrong_epoch(
-    replicas: &mut Replicas,
+    replicas: &mut dyn CopiedLogs,
     step: &mut StepContext,
     log: LogId,
     result: &mut RemoteResult<Uploaded>,

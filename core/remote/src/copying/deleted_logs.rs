@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::{LogId, TopicId};
 use quipu_protocol::time::Instant;
-use quipu_replicas::{DeletedLog, Replica, Replicas, purpose};
+use quipu_replicas::{CopiedLogs, DeletedLog, Replica, Replicas, purpose};
 use quipu_step::ends_order::{EndsOrder, SavedEnds};
 use quipu_step::interface::Effect;
 use quipu_step::step_context::StepContext;
@@ -54,7 +54,7 @@ impl DeletedLogs {
     pub(crate) fn settle(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CopiedLogs,
         step: &mut StepContext,
         claim: Option<Claim>,
     ) -> Option<Instant> {
@@ -77,7 +77,7 @@ impl DeletedLogs {
     /// Handles the result of an order.
     pub(crate) fn saved(
         &mut self,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CopiedLogs,
         step: &mut StepContext,
         ends: SavedEnds,
     ) {
@@ -150,7 +150,7 @@ impl DeletedLogs {
     fn remove_overdue(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CopiedLogs,
         step: &mut StepContext,
     ) {
         let now = step.now.mono;
@@ -201,7 +201,13 @@ impl DeletedLogs {
         step.emit(Effect::SaveEnds(Box::new(order)));
     }
 
-    fn give_up(&mut self, replicas: &mut Replicas, step: &mut StepContext, log: LogId, why: &str) {
+    fn give_up(
+        &mut self,
+        replicas: &mut dyn CopiedLogs,
+        step: &mut StepContext,
+        log: LogId,
+        why: &str,
+    ) {
         let deleted = &replicas.deleted_logs()[&log];
         let name = deleted.topic.clone().unwrap_or_else(|| format!("with the id {}", log.topic));
         let until = deleted.since.after_ms(self.delay_ms);

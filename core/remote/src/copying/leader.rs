@@ -9,7 +9,7 @@ use quipu_metadata::cluster::remote::lacks::Lack;
 use quipu_metadata::cluster::remote::remote_log::{Purpose, RemoteChange};
 use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::time::{Now, Timestamp};
-use quipu_replicas::{Replica, Replicas, purpose};
+use quipu_replicas::{CopiedLogs, Replica, purpose};
 use quipu_step::step_context::StepContext;
 
 use crate::copying::copy_progress::Mark;
@@ -20,7 +20,7 @@ use crate::{LedLog, Remote};
 /// Does what is due for a partition: proposes changes, trims the local log, and queues an upload.
 pub(crate) fn visit(
     metadata: &Metadata,
-    replicas: &mut Replicas,
+    replicas: &mut dyn CopiedLogs,
     remote: &mut Remote,
     step: &mut StepContext,
     log: LogId,

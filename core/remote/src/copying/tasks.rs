@@ -8,7 +8,7 @@ use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::remote::catalog::RemoteRecord;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
 use quipu_protocol::time::{Instant, Now};
-use quipu_replicas::{Replicas, purpose};
+use quipu_replicas::{CopiedLogs, Replicas, purpose};
 use quipu_step::peer::message::ToController;
 use quipu_step::step_context::StepContext;
 
@@ -121,7 +121,12 @@ impl Remote {
     }
 
     /// Does the work that the step has caused.
-    pub fn settle(&mut self, metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext) {
+    pub fn settle(
+        &mut self,
+        metadata: &Metadata,
+        replicas: &mut dyn CopiedLogs,
+        step: &mut StepContext,
+    ) {
         self.has_work = false;
         if !metadata.is_ready() {
             return;

@@ -6,7 +6,7 @@ use quipu_metadata::cluster::remote::changes::RemoteProposal;
 use quipu_metadata::cluster::remote::remote_log::RemoteChange;
 use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::time::Timestamp;
-use quipu_replicas::Replicas;
+use quipu_replicas::{CopiedLogs, Replicas};
 use quipu_step::step_context::StepContext;
 use quipu_storage::remote::orders::RemoteWork;
 use quipu_storage::remote::owner::Claim;
@@ -88,7 +88,7 @@ impl Remote {
     pub(crate) fn upload_ended(
         &mut self,
         metadata: &Metadata,
-        replicas: &mut Replicas,
+        replicas: &mut dyn CopiedLogs,
         step: &mut StepContext,
         job: &UploadJob,
         results: RemoteResult<Vec<RemoteResult<Uploaded>>>,

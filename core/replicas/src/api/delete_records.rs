@@ -11,10 +11,11 @@ use quipu_protocol::wire::messages::delete_records::{
 use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
 
-use crate::lanes::lane::Completion;
+use crate::Replicas;
+use crate::completion::Completion;
+use crate::events::Event;
 use crate::tiered::purpose;
 use crate::waiting::delayed_answers::AnswerPart;
-use crate::{Event, Replicas};
 
 /// The requested offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;

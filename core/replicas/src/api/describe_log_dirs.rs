@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_lanes::log_dirs::LogDir;
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::{LogDirId, LogId};
 use quipu_protocol::wire::ErrorCode;
@@ -14,7 +15,6 @@ use quipu_step::request_context::RequestContext;
 use quipu_storage::placement::LogDirState;
 
 use crate::Replicas;
-use crate::disks::log_dirs::LogDir;
 use crate::replica::Replica;
 
 /// The replicas in one directory, by topic.

@@ -19,7 +19,9 @@ use quipu_storage::ops::{Found, Lookup};
 
 use crate::fetch::fetch_reads::READ_COMMITTED;
 use crate::replica::Replica;
-use crate::tiered::time_search::{self, Wanted};
+use crate::tiered::time_search::{
+    Wanted, {self},
+};
 use crate::waiting::completion;
 use crate::waiting::delayed_answers::AnswerPart;
 use crate::waiting::offset_lookups::OffsetLookup;
@@ -155,7 +157,7 @@ fn own_start_or_end(
 ) -> Result<Answer, ErrorCode> {
     let log = metadata.log_of(topic, asked.partition_index)?;
     let partition = replicas.readable(metadata, log).map_err(|(code, _)| code)?;
-    leader_check::check_epoch(partition, asked.current_leader_epoch)?;
+    partition.check_epoch(asked.current_leader_epoch)?;
 
     let offset = match asked.timestamp {
         LATEST => partition.log.end(),

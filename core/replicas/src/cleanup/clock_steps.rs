@@ -4,13 +4,8 @@
 //! server. The monotonic clock does reveal the step. The skipped time counts once the step has lasted
 //! as long again, but a day at most, so that an operator has time to correct the clock.
 
-use bytes::Bytes;
-use quipu_metadata::Metadata;
 use quipu_protocol::time::{ClockStep, DAY_MS, Now, Timestamp};
-use quipu_step::step_context::StepContext;
-use quipu_storage::ops::{Recovered, StateFile, StoreOp};
-
-use crate::Replicas;
+use quipu_storage::ops::{Recovered, StateFile};
 
 /// What this broker has seen of its wall clock.
 #[derive(Debug, Default)]
@@ -19,9 +14,9 @@ pub(crate) struct ClockSteps {
     last: Option<Now>,
     /// The time of the last run's last checkpoint, until the first reading.
     last_run: Option<Timestamp>,
-    step: ClockStep,
+    pub(crate) step: ClockStep,
     /// The step that the disk has.
-    stored: ClockStep,
+    pub(crate) stored: ClockStep,
 }
 
 impl ClockSteps {
@@ -33,7 +28,7 @@ impl ClockSteps {
     }
 
     /// Takes a reading. Returns by how much the clock has stepped, if that is more than `limit_ms`.
-    fn read(&mut self, now: Now, limit_ms: i64, is_alone: bool) -> Option<i64> {
+    pub(crate) fn read(&mut self, now: Now, limit_ms: i64, is_alone: bool) -> Option<i64> {
         let by_ms = match (self.last.replace(now), self.last_run.take()) {
             (Some(last), _) => {
                 let passed_ms = now.mono.since(last.mono).as_millis() as i64;
@@ -67,49 +62,6 @@ impl ClockSteps {
 
         self.step = ClockStep { skipped_ms: skipped_ms.saturating_add(by_ms), at };
     }
-}
-
-impl Replicas {
-    /// Tells a step of the machine about a recent step of the wall clock, which the other brokers agree with.
-    #[inline]
-    pub fn watch_clock(&mut self, metadata: &Metadata, step: &mut StepContext) {
-        if !step.is_clock_trusted {
-            step.clock_step = None;
-            return;
-        }
-
-        let clock = &mut self.clock_steps;
-        let limit_ms = metadata.config().cluster.clock_offset_ms;
-        if clock.read(step.now, limit_ms, metadata.is_alone()).is_some_and(|by_ms| by_ms > 0) {
-            warn(step, clock.step);
-        }
-
-        step.clock_step = Some(clock.step);
-        step.is_clock_trusted = clock.step.skipped_ms == 0;
-
-        if clock.stored != clock.step && metadata.is_ready() {
-            clock.stored = clock.step;
-            let contents = (clock.step.skipped_ms > 0).then(|| encode(clock.step));
-            self.lanes.store(step, StoreOp::Remember(StateFile::ClockStep, contents));
-        }
-    }
-}
-
-fn encode(step: ClockStep) -> Bytes {
-    postcard::to_stdvec(&step).expect("plain values always encode").into()
-}
-
-#[cold]
-fn warn(step: &mut StepContext, clock_step: ClockStep) {
-    let ClockStep { skipped_ms, at } = clock_step;
-    let left_ms = at.0.saturating_add(skipped_ms.min(DAY_MS)).saturating_sub(step.now.wall.0);
-
-    step.warn(format!(
-        "the clock has skipped {} s, by a step or while this broker did not run. That time ages no \
-         records, offsets or producers for the next {} s. If the clock is wrong, set it before then",
-        skipped_ms / 1000,
-        left_ms / 1000
-    ));
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::log_comparison::REPORTED_EPOCHS;
 use quipu_metadata::cluster::unassigned_logs::{
-    self, CONFIRMATION_LEVEL, Confirmation, Doubt, Evidence, Fate, Question,
+    CONFIRMATION_LEVEL, Confirmation, Doubt, Evidence, Fate, Question, {self},
 };
 use quipu_protocol::ids::{BrokerId, LogId, Offset, TopicId};
 use quipu_protocol::time::Instant;
@@ -73,7 +73,7 @@ impl Replicas {
     }
 
     /// Removes the files of a deleted log that has waited for the bucket.
-    pub fn remove_deleted(&mut self, step: &mut StepContext, log: LogId) {
+    pub(crate) fn remove_deleted(&mut self, step: &mut StepContext, log: LogId) {
         if self.deleted.remove(&log).is_some() {
             take_out(self, step, log, Ok(Deletion::TopicDeleted));
         }
@@ -209,9 +209,7 @@ pub(crate) fn collect_found(
 
     // A directory without its metadata may even be that of another cluster.
     let has_had_topic = found.known_at.is_some() && !replicas.found.has_lost_metadata();
-    let proof = if found.is_unrecorded {
-        Err(Doubt::Unrecorded)
-    } else if image.safeguards().is_deleted(log.topic) {
+    let proof = if image.safeguards().is_deleted(log.topic) {
         Ok(Deletion::TopicDeleted)
     } else if is_newer_than_metadata(metadata, replicas, found) {
         Err(Doubt::NewerThanMetadata)
@@ -220,6 +218,8 @@ pub(crate) fn collect_found(
     } else {
         Err(Doubt::UnknownPartition)
     };
+    let proof =
+        proof.and_then(|it| if found.is_unrecorded { Err(Doubt::Unrecorded) } else { Ok(it) });
 
     if proof.is_ok() {
         if let Some(end) = deleted_logs::found_end_to_save(metadata, found) {

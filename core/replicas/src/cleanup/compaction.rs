@@ -11,10 +11,9 @@
 //! checkpoint, so the cleaner waits for one whenever it has written half a segment or more.
 
 use quipu_base::config::remote::compaction_lag_ms;
-use quipu_log::log::cleanable_range::{Cleanable, CompactionRules};
+use quipu_log::log::cleanable_range::CompactionRules;
 use quipu_metadata::Metadata;
-use quipu_protocol::ids::{LogDirId, LogId, Offset};
-use quipu_protocol::time::Instant;
+use quipu_protocol::ids::{LogId, Offset};
 use quipu_step::interface::Effect;
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
@@ -24,77 +23,14 @@ use quipu_storage::compaction::progress::{
 use quipu_storage::ops::{CleanedSegment, StoreOp, Stored};
 
 use crate::cleanup::compaction_reports;
+use crate::cleanup::compaction_state::{CompactionFailure, Current, Stage};
 use crate::cleanup::deletions::Deletion;
-use crate::lanes::lane::Completion;
-use crate::periodic_tasks::PeriodicTask;
+use crate::completion::Completion;
+use crate::task_timers::PeriodicTask;
 use crate::{Replicas, write_completions};
-
-/// The most rounds of the cleaner for which a log is left out after it could not be compacted.
-const MOST_ROUNDS_LEFT_OUT: u32 = 20;
 
 /// The delay before a checkpoint that found the disk full is retried, in milliseconds.
 const CHECKPOINT_RETRY_MS: i64 = 1_000;
-
-/// The state of compaction on this broker.
-#[derive(Debug, Default)]
-pub(crate) struct Compactions {
-    /// The dirtiest log that the round under way has seen.
-    pub(crate) best: Option<(LogId, Cleanable)>,
-    pub(crate) current: Option<Current>,
-}
-
-/// The last failure of a log's compaction.
-#[derive(Debug, Default)]
-pub(crate) struct CompactionFailure {
-    /// The rounds for which the log is left out.
-    rounds_left_out: u32,
-    /// The rounds for which it was left out last. They double with each failure in a row, so that
-    /// health recovers soon after a short lack of space.
-    backoff_rounds: u32,
-    /// The reason, until a compaction succeeds.
-    pub(crate) why: Option<String>,
-}
-
-impl CompactionFailure {
-    fn back_off(&mut self) {
-        self.backoff_rounds = (2 * self.backoff_rounds).clamp(1, MOST_ROUNDS_LEFT_OUT);
-        self.rounds_left_out = self.backoff_rounds;
-    }
-}
-
-/// The compaction under way. It ends when a recovery point has stored all that it has done.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Current {
-    pub(crate) log: LogId,
-    /// The directory that the cleaner works in.
-    pub(crate) dir: LogDirId,
-    pub(crate) stage: Stage,
-    /// When the next step is due, while the cleaner rests or the disk is too full for a recovery
-    /// point.
-    pub(crate) resumes: Option<Instant>,
-    /// The size of the new segments that no recovery point names yet. The segments that they
-    /// replace are still on disk.
-    pub(crate) unsaved_bytes: u64,
-    /// The unsaved bytes from which on the cleaner waits for a recovery point.
-    pub(crate) unsaved_limit_bytes: u64,
-    /// True if the log was removed or restarted. The result of the compaction says nothing about
-    /// its successor.
-    pub(crate) is_void: bool,
-}
-
-/// What a compaction is doing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
-    /// The cleaner works, or rests.
-    Cleaning,
-    /// The lane puts a new segment in its place.
-    Placing,
-    /// A recovery point frees the replaced segments, before the cleaner continues.
-    Freeing,
-    /// A recovery point stores the result: the offset up to which the log is compacted, unless it
-    /// was given up.
-    Ending(Option<Offset>),
-}
 
 impl Replicas {
     /// Forgets the compaction of a log that is removed or restarted.

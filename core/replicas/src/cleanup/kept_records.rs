@@ -12,7 +12,7 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::ops::{KeptRecords, StoreOp};
 
 use crate::Replicas;
-use crate::periodic_tasks::PeriodicTask;
+use crate::task_timers::PeriodicTask;
 
 /// How often the broker looks whether an operator has removed some, in milliseconds.
 pub(crate) const CHECK_MS: i64 = 3_000;

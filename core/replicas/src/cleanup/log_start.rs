@@ -1,6 +1,7 @@
 //! The log start offset: retention and DeleteRecords advance it, and a deletion counts once the
 //! offset is on disk at every in-sync replica.
 
+use quipu_lanes::order::Order;
 use quipu_log::log::roll_and_retention::Retention;
 use quipu_log::replica::Role;
 use quipu_metadata::Metadata;
@@ -8,7 +9,7 @@ use quipu_protocol::ids::{LogId, Offset};
 use quipu_step::step_context::StepContext;
 
 use crate::Replicas;
-use crate::lanes::lane_order::Order;
+use crate::cleanup::deletions::Deletion;
 use crate::tiered::purpose;
 
 impl Replicas {
@@ -29,7 +30,7 @@ impl Replicas {
             }
 
             self.snapshot_producers_of(step, log);
-            self.lanes.order(step, log, Order::Trim(start));
+            self.lanes.order(step, log, Order::Trim(Deletion::BelowStart(start).of(log), start));
         }
     }
 
@@ -45,7 +46,7 @@ impl Replicas {
         // If the log has yet to restart, the restart stores its start offset.
         if unkept && partition.log.flushed() >= start {
             self.tasks.checkpoints.ask_for_one();
-            self.lanes.order(step, log, Order::Trim(start));
+            self.lanes.order(step, log, Order::Trim(Deletion::BelowStart(start).of(log), start));
         }
     }
 
@@ -57,7 +58,7 @@ impl Replicas {
         if log_here.start() == log_here.end() && log_here.flushed() == log_here.end() {
             let start = log_here.start();
             self.tasks.checkpoints.ask_for_one();
-            self.lanes.order(step, log, Order::Trim(start));
+            self.lanes.order(step, log, Order::Trim(Deletion::BelowStart(start).of(log), start));
         }
     }
 

@@ -21,8 +21,9 @@ use quipu_protocol::ids::LogId;
 use quipu_protocol::record::Batch;
 use quipu_step::step_context::StepContext;
 
+use crate::Replicas;
+use crate::events::Event;
 use crate::replica::Replica;
-use crate::{Event, Replicas};
 
 impl Replicas {
     /// Returns the logs that are offline or have unreadable records. A log that has more than its

@@ -73,7 +73,7 @@ impl Replicas {
     }
 
     /// Keeps the records that a truncation of the metadata log will remove. Returns whether there are any.
-    pub fn keep_diverged_metadata(&mut self, step: &mut StepContext, from: Offset) -> bool {
+    pub(crate) fn keep_diverged_metadata(&mut self, step: &mut StepContext, from: Offset) -> bool {
         self.keep_tail(step, LogId::METADATA, from, UNLESS_LOST)
     }
 

@@ -11,7 +11,8 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::ops::StoreOp;
 use quipu_storage::placement::LogDirState;
 
-use crate::{Event, Replicas};
+use crate::Replicas;
+use crate::events::Event;
 
 impl Replicas {
     /// Follows a change of a partition that this broker has.

@@ -13,8 +13,10 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::ops::{StateFile, StoreOp};
 
 use crate::Replicas;
+use crate::completion::Completion;
 use crate::damage::loss_ledger::Loss;
-use crate::lanes::lane::Completion;
+use crate::damage::truncation_reports::journal_report;
+use crate::replica::Replica;
 
 impl Replicas {
     /// Returns the losses that no operator has acknowledged.
@@ -82,6 +84,22 @@ impl Replicas {
             && !metadata.config().cluster.is_controller_only
         {
             self.lanes.store(step, StoreOp::Remember(StateFile::Losses, Some(contents)));
+        }
+    }
+
+    /// Notes a damaged journal as a loss, if a partition has no other replica.
+    pub(crate) fn note_damaged_journal(&mut self, metadata: &Metadata) {
+        let is_only_copy = |it: &Replica| {
+            metadata.image().partition(it.log.id()).is_some_and(|state| state.replicas.len() == 1)
+        };
+
+        // A start may have ended before it came here, so the stored crash counts.
+        let Some(crash) = self.found.crash.filter(|crash| crash.is_journal_damaged) else { return };
+        if self.iter().any(is_only_copy) {
+            let file = self.found.damaged_journal.as_deref().unwrap_or("append-journal*.damaged");
+            let crashed_at = crash.checkpoint.map(|(_, end)| end).unwrap_or_default();
+
+            self.losses.note_damaged_journal(crashed_at, journal_report(file));
         }
     }
 }

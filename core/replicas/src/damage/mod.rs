@@ -7,6 +7,7 @@ pub(crate) mod loss_ledger;
 pub(crate) mod loss_reports;
 pub(crate) mod outdated_logs;
 pub(crate) mod salvaged_transactions;
+pub(crate) mod scrub_state;
 pub(crate) mod scrubber;
 pub(crate) mod staying_replicas;
 pub(crate) mod truncation_reports;

@@ -22,8 +22,8 @@ use quipu_storage::ops::StoreOp;
 
 use crate::Replicas;
 use crate::cleanup::deletions::Deletion;
+use crate::completion::Completion;
 use crate::disks::truncate_retry;
-use crate::lanes::lane::Completion;
 use crate::replication::apply_truncation;
 
 impl Replicas {

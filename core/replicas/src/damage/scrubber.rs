@@ -4,22 +4,20 @@
 //! It reads one piece at a time, as a follower's fetch does, and damage takes the same way
 //! (`damaged_logs.rs`).
 
-use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 
-use bytes::Bytes;
 use quipu_metadata::Metadata;
-use quipu_protocol::ids::{BrokerId, LogId, LogRange, Offset};
+use quipu_protocol::ids::{LogId, LogRange, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::time::{Instant, Now, Timestamp};
 use quipu_step::step_context::StepContext;
 use quipu_storage::error::ReadError;
 use quipu_storage::ops::{StateFile, StoreOp};
-use serde::{Deserialize, Serialize};
 
+use crate::Replicas;
 use crate::damage::damaged_logs;
+use crate::events::Event;
 use crate::log_loads::LoadPurpose;
-use crate::{Event, Replicas};
 
 /// The bytes of one read.
 const PIECE_BYTES: usize = 512 << 10;
@@ -36,40 +34,6 @@ const MAX_FAILURES: u32 = 10;
 /// A log that must be read completely then lets the others go first, for so many milliseconds.
 const POSTPONE_MS: i64 = 30_000;
 
-/// The state of the scrubber.
-#[derive(Debug, Default)]
-pub(crate) struct Scrubber {
-    pub(crate) position: ScrubPosition,
-    /// When it goes on.
-    pub(crate) next: Option<Instant>,
-    /// The earliest time for the next read of the pass.
-    pub(crate) paused_until: Instant,
-    /// When the position is stored next.
-    pub(crate) store_at: Instant,
-    /// The offsets that are read at once, since something waits for that.
-    pub(crate) urgent: BTreeMap<LogId, Range<Offset>>,
-    /// The logs that stay while their replication factor is lowered, each with the replicas that are
-    /// to be removed. Those that are not urgent any more have been read.
-    pub(crate) staying: BTreeMap<LogId, Vec<BrokerId>>,
-    /// The urgent logs that could not be read, and when each is tried again.
-    pub(crate) postponed: BTreeMap<LogId, Instant>,
-    /// The reads that have failed in a row, without a sign of damage.
-    pub(crate) failures: u32,
-    /// The bytes that this run has read.
-    pub(crate) bytes: u64,
-}
-
-/// The place in a pass over all logs. The file `scrub-position` has it as postcard.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct ScrubPosition {
-    /// When the newest pass began.
-    pub(crate) began: Option<Timestamp>,
-    /// When a pass was last completed.
-    pub(crate) completed: Option<Timestamp>,
-    /// The log that is being read, with the offsets that are left. `None` between two passes.
-    pub(crate) at: Option<(LogId, Range<Offset>)>,
-}
-
 /// The progress of the scrubber.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ScrubProgress {
@@ -79,39 +43,6 @@ pub struct ScrubProgress {
     pub bytes_left: u64,
     /// When a pass was last completed.
     pub completed: Option<Timestamp>,
-}
-
-impl Scrubber {
-    /// Continues at the stored position, if there is one.
-    pub(crate) fn new(stored: Option<&Bytes>) -> Scrubber {
-        let position = stored.and_then(|bytes| postcard::from_bytes(bytes).ok());
-        Scrubber { position: position.unwrap_or_default(), ..Scrubber::default() }
-    }
-
-    /// Returns when it must be woken.
-    pub(crate) fn next(&self) -> Option<Instant> {
-        self.next.into_iter().chain(self.postponed.values().copied()).min()
-    }
-
-    /// Returns the first urgent log that may be read now.
-    pub(crate) fn first_urgent(&self) -> Option<LogId> {
-        self.urgent.keys().copied().find(|log| !self.postponed.contains_key(log))
-    }
-
-    /// Has some offsets of a log read at once.
-    pub(crate) fn check(&mut self, now: Instant, log: LogId, offsets: Range<Offset>) {
-        let wanted = self.urgent.entry(log).or_insert(offsets.clone());
-
-        *wanted = wanted.start.min(offsets.start)..wanted.end.max(offsets.end);
-        self.next = Some(now);
-    }
-
-    /// Forgets a removed log.
-    pub(crate) fn forget(&mut self, log: LogId) {
-        self.urgent.remove(&log);
-        self.staying.remove(&log);
-        self.postponed.remove(&log);
-    }
 }
 
 /// Starts the scrubber, once the logs are open.
@@ -323,7 +254,7 @@ fn readable(replicas: &Replicas, log: LogId, left: &Range<Offset>) -> Option<Log
 
 impl Replicas {
     /// Has some offsets of a log read at once, to find damage in them.
-    pub fn scrub_now(&mut self, now: Instant, log: LogId, offsets: Range<Offset>) {
+    pub(crate) fn scrub_now(&mut self, now: Instant, log: LogId, offsets: Range<Offset>) {
         self.scrubber.check(now, log, offsets);
     }
 

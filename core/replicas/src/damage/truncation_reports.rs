@@ -3,16 +3,13 @@
 
 use quipu_base::topic_names::CLUSTER_METADATA;
 use quipu_log::log::Log;
-use quipu_metadata::Metadata;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use quipu_step::step_context::StepContext;
 use quipu_storage::ops::{RecoveredLog, TailKind, TruncatedTail};
 
-use crate::Replicas;
 use crate::damage::loss_ledger::{Loss, LossLedger};
-use crate::replica::Replica;
-use crate::startup::FoundAtStart;
+use crate::found_at_start::FoundAtStart;
 
 /// What follows the description of a loss in the log.
 const REMEDY: &str =
@@ -79,24 +76,6 @@ impl StartTruncation {
             loss.description += &format!(". The partition went on from offset {kept}");
             loss.offsets = loss.offsets.saturating_add_signed(from.0 - kept.0);
             ledger.note_short_log(log.id(), from, loss);
-        }
-    }
-}
-
-impl Replicas {
-    /// Notes a damaged journal as a loss, if a partition has no other replica.
-    pub(crate) fn note_damaged_journal(&mut self, metadata: &Metadata) {
-        let is_only_copy = |it: &Replica| {
-            metadata.image().partition(it.log.id()).is_some_and(|state| state.replicas.len() == 1)
-        };
-
-        // A start may have ended before it came here, so the stored crash counts.
-        let Some(crash) = self.found.crash.filter(|crash| crash.is_journal_damaged) else { return };
-        if self.iter().any(is_only_copy) {
-            let file = self.found.damaged_journal.as_deref().unwrap_or("append-journal*.damaged");
-            let crashed_at = crash.checkpoint.map(|(_, end)| end).unwrap_or_default();
-
-            self.losses.note_damaged_journal(crashed_at, journal_report(file));
         }
     }
 }
@@ -227,7 +206,7 @@ impl FoundAtStart {
     }
 }
 
-fn journal_report(file: &str) -> String {
+pub(crate) fn journal_report(file: &str) -> String {
     format!(
         "the append journal is damaged, so any partition on this broker may lack its newest \
          records: the journal is kept in {file}"

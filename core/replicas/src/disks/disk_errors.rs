@@ -1,19 +1,22 @@
 //! Disk errors: on a full disk a log loses its last appends, a damaged log goes offline, and any
 //! other error stops the broker.
 
+use std::time::Duration;
+
 use quipu_log::replica::Role;
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_protocol::ids::{BrokerId, LogId, Offset};
 use quipu_protocol::wire::ErrorCode;
+use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
 use quipu_storage::ops::LogFailure;
 
-use crate::disks::failing_logs::Access;
+use crate::Replicas;
+use crate::disks::failing_logs::{Access, FORGOTTEN_MS, Failure};
 use crate::disks::truncate_retry;
-use crate::metadata_replica::MetadataEvent;
+use crate::events::{Event, MetadataEvent};
 use crate::waiting::completion::WaitingRequests;
-use crate::{Event, Replicas};
 
 /// Truncates a log to its durable end after an append found the disk full, and refuses the
 /// requests that waited.
@@ -121,12 +124,70 @@ pub(crate) fn stop_serving(
 
 impl Replicas {
     /// Refuses the requests that wait for the disk, after the directory with the metadata has failed.
-    pub fn refuse_all_writes(&mut self, metadata: &Metadata, step: &mut StepContext, why: &str) {
+    pub(crate) fn refuse_all_writes(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        why: &str,
+    ) {
         assert!(metadata.is_dead(), "writes are refused while {:?}", metadata.phase());
 
         let answers = self.partitions.iter_mut().flat_map(|(_, it)| it.take_waiting()).collect();
         let waiting = WaitingRequests { answers, fetches: Vec::new() };
         waiting.refuse(metadata, self, step, ErrorCode::KAFKA_STORAGE_ERROR, why);
+    }
+
+    /// Notes a failed operation on a log. Returns for how long such operations have failed.
+    pub(crate) fn access_failed(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        log: LogId,
+        access: Access,
+        why: &str,
+    ) -> Duration {
+        if self.log(log).is_none() {
+            return Duration::ZERO;
+        }
+
+        let now = step.now.mono;
+        self.failing.forget_at.get_or_insert(now.after_ms(FORGOTTEN_MS));
+
+        let fresh = Failure { first: now, last: now, lasts: false };
+        let failure = self.failing.failures.entry((log, access)).or_insert(fresh);
+        failure.last = now;
+
+        let failing_for = now.since(failure.first);
+        if !failure.lasts && failing_for >= metadata.config().disk_timeout {
+            failure.lasts = true;
+
+            let topic = self.topic_of(log).unwrap_or_default();
+            step.warn(Subject::partition(topic, log.partition).line(format!(
+                "{}-{} could not be {} for {} ms: {why}. Check the disk, its free space and the \
+                 limit on open files",
+                topic,
+                log.partition,
+                if access == Access::Write { "written" } else { "read" },
+                failing_for.as_millis()
+            )));
+        }
+        failing_for
+    }
+
+    /// Notes that the shard of a coordinator is loaded.
+    pub(crate) fn shard_loaded(&mut self, log: LogId) {
+        self.failing.end(log, Access::Load);
+    }
+
+    /// Notes that the disk has returned an error for a read of a log.
+    pub fn read_failed(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        log: LogId,
+        why: &str,
+    ) {
+        self.access_failed(metadata, step, log, Access::Read, why);
     }
 }
 

@@ -92,7 +92,7 @@ pub(crate) fn ask_to_be_replaced(metadata: &Metadata, replicas: &mut Replicas) {
 
 impl Replicas {
     /// Repeats all reports that the active controller has not acted on yet. Each heartbeat calls this.
-    pub fn repeat_reports(&mut self, metadata: &Metadata, now: Instant) {
+    pub(crate) fn repeat_reports(&mut self, metadata: &Metadata, now: Instant) {
         let needs_report = |it: &Replica| it.is_leaderless || it.condition.awaits_replacement();
         self.to_report.retain(|log| self.partitions.get(log).is_some_and(needs_report));
 

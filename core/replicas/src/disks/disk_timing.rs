@@ -6,37 +6,13 @@
 
 use std::time::Duration;
 
+use quipu_lanes::order::Coverage;
 use quipu_metadata::Metadata;
 use quipu_protocol::time::Instant;
 use quipu_step::step_context::StepContext;
 
 use crate::Replicas;
-use crate::lanes::lane::Completion;
-
-/// How slow the disk is, or has recently been.
-#[derive(Debug, Default)]
-pub(crate) struct DiskStall {
-    /// Set while the disk is stalled: when the operation began that it did not complete in time.
-    pub(crate) since: Option<Instant>,
-    /// When the checkpoint was sent that tests a stalled disk.
-    pub(crate) test: Option<Instant>,
-    /// The duration of the slowest recent operation.
-    pub(crate) slowest: Duration,
-    /// Until when that operation counts as recent.
-    pub(crate) slowest_until: Instant,
-}
-
-impl DiskStall {
-    /// Returns whether the disk is stalled.
-    pub(crate) fn is_stalled(&self) -> bool {
-        self.since.is_some()
-    }
-
-    /// Returns the duration of the slowest recent operation.
-    pub(crate) fn slowest(&self, now: Instant) -> Duration {
-        if now <= self.slowest_until { self.slowest } else { Duration::ZERO }
-    }
-}
+use crate::completion::Completion;
 
 /// Returns since when the disk owes a result: of the round of writes under way, or of the
 /// oldest read.
@@ -145,7 +121,7 @@ pub(crate) fn test_stalled_disk(
     if !metadata.is_ready() {
         return end_stall(replicas, step);
     }
-    replicas.lanes.checkpoint(step, Completion::StallTest);
+    replicas.lanes.checkpoint(step, Coverage::All, Completion::StallTest);
     replicas.stall.test = Some(now);
 }
 

@@ -5,15 +5,9 @@
 //! `quipu.disk.timeout.ms` is reported as failing, and another replica is asked to lead it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use quipu_metadata::Metadata;
 use quipu_protocol::ids::LogId;
 use quipu_protocol::time::Instant;
-use quipu_step::log_line::Subject;
-use quipu_step::step_context::StepContext;
-
-use crate::Replicas;
 
 /// Failures of reads and writes are forgotten if none follows for this long, in milliseconds.
 /// Clients retry sooner.
@@ -92,60 +86,5 @@ impl FailingLogs {
         let expiring = self.failures.iter().filter(|((_, access), _)| *access != Access::Load);
         self.forget_at =
             expiring.map(|(_, failure)| expiry(failure).max(now.after_ms(1_000))).min();
-    }
-}
-
-impl Replicas {
-    /// Notes a failed operation on a log. Returns for how long such operations have failed.
-    pub fn access_failed(
-        &mut self,
-        metadata: &Metadata,
-        step: &mut StepContext,
-        log: LogId,
-        access: Access,
-        why: &str,
-    ) -> Duration {
-        if self.log(log).is_none() {
-            return Duration::ZERO;
-        }
-
-        let now = step.now.mono;
-        self.failing.forget_at.get_or_insert(now.after_ms(FORGOTTEN_MS));
-
-        let fresh = Failure { first: now, last: now, lasts: false };
-        let failure = self.failing.failures.entry((log, access)).or_insert(fresh);
-        failure.last = now;
-
-        let failing_for = now.since(failure.first);
-        if !failure.lasts && failing_for >= metadata.config().disk_timeout {
-            failure.lasts = true;
-
-            let topic = self.topic_of(log).unwrap_or_default();
-            step.warn(Subject::partition(topic, log.partition).line(format!(
-                "{}-{} could not be {} for {} ms: {why}. Check the disk, its free space and the \
-                 limit on open files",
-                topic,
-                log.partition,
-                if access == Access::Write { "written" } else { "read" },
-                failing_for.as_millis()
-            )));
-        }
-        failing_for
-    }
-
-    /// Notes that the shard of a coordinator is loaded.
-    pub fn shard_loaded(&mut self, log: LogId) {
-        self.failing.end(log, Access::Load);
-    }
-
-    /// Notes that the disk has returned an error for a read of a log.
-    pub fn read_failed(
-        &mut self,
-        metadata: &Metadata,
-        step: &mut StepContext,
-        log: LogId,
-        why: &str,
-    ) {
-        self.access_failed(metadata, step, log, Access::Read, why);
     }
 }

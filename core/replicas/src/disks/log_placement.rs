@@ -12,8 +12,8 @@ use quipu_storage::ops::StoreOp;
 
 use crate::Replicas;
 use crate::cleanup::deletions::Deletion;
+use crate::completion::Completion;
 use crate::disks::moves;
-use crate::lanes::lane::Completion;
 
 /// The most replicas whose directory is requested before they exist.
 const MAX_PREFERRED: usize = 10_000;

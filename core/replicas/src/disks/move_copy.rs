@@ -1,6 +1,8 @@
 //! Copying a log to another directory, piece by piece and with the same segments (Kafka:
 //! `ReplicaAlterLogDirsThread`).
 
+use quipu_lanes::lane::Waiter;
+use quipu_lanes::order::MovingLog;
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::{LeaderEpoch, LogRange, Offset};
 use quipu_protocol::record::Batch;
@@ -10,11 +12,10 @@ use quipu_storage::ops::StoreOp;
 
 use crate::Replicas;
 use crate::cleanup::deletions::Deletion;
+use crate::completion::Completion;
 use crate::damage::damaged_logs;
+use crate::disks::move_state::{Copied, Move, PausedState, Piece, Stage};
 use crate::disks::moves;
-use crate::disks::moves::{Copied, Move, PausedState, Piece, Stage};
-use crate::lanes::lane::Completion;
-use crate::lanes::lane_order::Pause;
 use crate::log_loads::LoadPurpose;
 
 /// The most pieces that wait for the disk. Together they fill half a round at most, so that
@@ -205,7 +206,7 @@ fn write(replicas: &mut Replicas, step: &mut StepContext, op: StoreOp) {
     current.writing += 1;
 
     let lane = replicas.lanes.store_copy(step, current.log, current.to, op);
-    lane.note_wait(Completion::Move(replicas.moves.number));
+    lane.note_wait(Waiter::Caller(Completion::Move(replicas.moves.number)));
 }
 
 /// Pauses the log: what is sent to its files from now on waits in the machine.
@@ -231,9 +232,9 @@ fn pause(metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext) {
     current.writing += 1;
     let lane = replicas.lanes.of_log(current.log);
     let drained = Completion::Move(replicas.moves.number);
-    replicas.lanes.wait_in(step, lane, StoreOp::Tidy { logs: Vec::new() }, drained);
+    replicas.lanes.wait_in(step, lane, StoreOp::Tidy { logs: Vec::new() }, Waiter::Caller(drained));
 
-    replicas.lanes.moving.iter_mut().for_each(|moving| moving.pause = Some(Pause::default()));
+    replicas.lanes.moving.iter_mut().for_each(MovingLog::pause);
 }
 
 /// Reads the next piece of the paused log, or completes the copy after the last one.

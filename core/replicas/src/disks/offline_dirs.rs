@@ -8,6 +8,8 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use quipu_base::health::problem::{NamedPartition, Problem};
+use quipu_lanes::lane::Waiter;
+use quipu_lanes::log_dirs::LogDir;
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::{LogDirId, LogId};
 use quipu_protocol::time::Instant;
@@ -17,10 +19,9 @@ use quipu_storage::lanes::METADATA_DIR;
 use quipu_storage::placement::LogDirState;
 
 use crate::Replicas;
-use crate::disks::log_dirs::LogDir;
+use crate::completion::Completion;
 use crate::disks::{disk_errors, disk_timing, moves};
-use crate::lanes::lane::Completion;
-use crate::metadata_replica::MetadataEvent;
+use crate::events::MetadataEvent;
 
 /// The most partitions that a report names.
 const NAMED_PARTITIONS: usize = 10;
@@ -32,7 +33,7 @@ pub(crate) fn dir_failed(
     step: &mut StepContext,
     dir: LogDirId,
     cause: &dyn Display,
-) -> Vec<Completion> {
+) -> Vec<Waiter<Completion>> {
     if dir == METADATA_DIR {
         replicas.emit(MetadataEvent::DiskFailed(cause.to_string()));
         return Vec::new();

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use quipu_base::balancer::plan::DiskUsage;
+use quipu_lanes::log_dirs::LogDir;
 use quipu_log::replica::Role;
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::{BrokerId, LogId};
@@ -13,13 +14,17 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::placement::LogDirState;
 
 use crate::Replicas;
-use crate::disks::log_dirs::LogDir;
-use crate::periodic_tasks::PeriodicTask;
 use crate::replica::Replica;
+use crate::task_timers::PeriodicTask;
 
 impl Replicas {
     /// Begins a report, unless one is under way.
-    pub fn usage_asked(&mut self, metadata: &Metadata, step: &mut StepContext, asked_at: Instant) {
+    pub(crate) fn usage_asked(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        asked_at: Instant,
+    ) {
         if !metadata.is_ready() || self.tasks.usage_asked_at.is_some() {
             return;
         }

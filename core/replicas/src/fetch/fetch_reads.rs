@@ -22,7 +22,6 @@ use quipu_step::authorization::fetch_topics::FetchTopics;
 use crate::Replicas;
 use crate::fetch::fetch_sessions::{LastSent, SessionId};
 use crate::fetch::preferred_read_replica;
-use crate::leader_check::check_epoch;
 use crate::replica::Replica;
 
 /// The value of `isolation_level` for read_committed.
@@ -325,7 +324,7 @@ fn read(
         None => replicas.usable(metadata, log),
     };
     let partition = found.map_err(|(code, _)| code)?;
-    check_epoch(partition, asked.current_leader_epoch)?;
+    partition.check_epoch(asked.current_leader_epoch)?;
     let from = Offset(asked.fetch_offset);
     let start = metadata.image().remote().log_start(&partition.log);
     if let Some(diverging) = diverges(partition, asked.last_fetched_epoch, from) {

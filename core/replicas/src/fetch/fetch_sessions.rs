@@ -403,9 +403,10 @@ impl FetchSessions {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use quipu_protocol::time::Timestamp;
     use quipu_protocol::wire::messages::fetch::FetchTopic;
+
+    use super::*;
 
     fn fetch(
         sessions: &mut FetchSessions,

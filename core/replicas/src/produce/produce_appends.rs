@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use quipu_base::caller::Client;
 use quipu_base::config::min_isr::TooFew;
 use quipu_base::topic_names;
+use quipu_lanes::log_dirs::LogDir;
 use quipu_log::replica::Role;
 use quipu_log::replica::refused_batches::Sequence;
 use quipu_metadata::Metadata;
@@ -26,7 +27,6 @@ use quipu_step::step_context::StepContext;
 
 use crate::Replicas;
 use crate::disks::disk_budget::Writer;
-use crate::disks::log_dirs::LogDir;
 use crate::produce::produce_acks::{ALL, Waits, acknowledge};
 use crate::waiting::delayed_answers::AnswerPart;
 

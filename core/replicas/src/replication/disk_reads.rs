@@ -168,9 +168,10 @@ fn record_bytes(answer: &PartitionAnswer<Carried>) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use quipu_log::replica::messages::Incarnation;
     use quipu_protocol::ids::{Offset, TopicId};
+
+    use super::*;
 
     const LATE: Instant = Instant(100);
 

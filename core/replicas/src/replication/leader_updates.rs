@@ -58,7 +58,7 @@ impl Replicas {
 
     /// Sends pending ISR proposals again after a controller change: the previous controller may not
     /// have applied them.
-    pub fn propose_again(&mut self) {
+    pub(crate) fn propose_again(&mut self) {
         for (log, partition) in self.partitions.iter_mut() {
             if let Role::Leads(leading) = &mut partition.role
                 && leading.propose_again()
@@ -69,7 +69,7 @@ impl Replicas {
     }
 
     /// Handles ISR proposals that the active controller has refused.
-    pub fn isr_refused(
+    pub(crate) fn isr_refused(
         &mut self,
         metadata: &Metadata,
         step: &mut StepContext,

@@ -8,6 +8,7 @@ pub(crate) mod follower_log;
 pub(crate) mod isr_log_lines;
 pub(crate) mod leader;
 pub(crate) mod leader_updates;
+pub(crate) mod links;
 pub(crate) mod old_records;
 pub(crate) mod paced_copies;
 pub(crate) mod throttle;
@@ -22,10 +23,7 @@ use quipu_log::replica::messages::Incarnation;
 use quipu_log::replica::replica_fetcher::{FetchLimits, ReplicaFetcher};
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_protocol::time::Instant;
-use quipu_step::peer::message::PeerMessage;
-use quipu_step::step_context::StepContext;
 
-use crate::Replicas;
 use crate::replication::disk_reads::Reading;
 use crate::replication::paced_copies::PacedCopies;
 use crate::replication::throttle::Throttle;
@@ -33,7 +31,7 @@ use crate::replication::throttle::Throttle;
 /// The state of replication, both as a follower and as a leader.
 #[derive(Debug)]
 pub(crate) struct Replication {
-    limits: FetchLimits,
+    pub(crate) limits: FetchLimits,
     /// The pending fetch at each leader. It is kept for the whole run, since the numbers of fetches
     /// must not repeat.
     pub(crate) asking: BTreeMap<BrokerId, ReplicaFetcher>,
@@ -153,41 +151,5 @@ impl Replication {
     /// Returns whether this broker has no followers and has followed no leader, as a standalone one.
     pub(crate) fn is_idle(&self) -> bool {
         self.asking.is_empty() && self.serving.is_empty() && self.proposals.is_empty()
-    }
-}
-
-impl Replicas {
-    /// Continues as another run, and fetches all followed partitions anew.
-    pub fn follow_as(&mut self, run: Incarnation) {
-        for (leader, asking) in &mut self.replication.asking {
-            let mut anew = ReplicaFetcher::new(*leader, run, self.replication.limits);
-            asking.followed().for_each(|log| anew.follow(log));
-            *asking = anew;
-        }
-    }
-
-    /// Handles the progress of a long answer of a leader. Asking again would only put another copy on the link.
-    pub fn answer_arrives(&mut self, now: Instant, leader: BrokerId) {
-        if let Some(asking) = self.replication.asking.get_mut(&leader) {
-            asking.answer_arrives(now);
-        }
-    }
-
-    /// Handles a broken link: a leader is asked again, and a follower is told to ask again.
-    pub fn link_broken(&mut self, step: &mut StepContext, broker: BrokerId) {
-        if let Some(asking) = self.replication.asking.get_mut(&broker) {
-            asking.disconnected();
-        }
-        if let Some(answer) = self.replication.serving.disconnected(broker) {
-            step.send(broker, PeerMessage::ReplicaAnswer(answer));
-        }
-    }
-
-    /// Returns the leaders at which a fetch has timed out since the last call.
-    pub fn take_fetch_timeouts(&mut self) -> impl Iterator<Item = BrokerId> {
-        self.replication
-            .asking
-            .iter_mut()
-            .filter_map(|(leader, it)| it.take_timeout().then_some(*leader))
     }
 }

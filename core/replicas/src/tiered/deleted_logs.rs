@@ -66,7 +66,7 @@ impl Replicas {
 
     /// Deletes the records for which DeleteRecords waits, once their copy needs them no longer.
     /// Otherwise returns the offset that the copy must reach.
-    pub fn delete_if_copied(
+    pub(crate) fn delete_if_copied(
         &mut self,
         metadata: &Metadata,
         step: &mut StepContext,

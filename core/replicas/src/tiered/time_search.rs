@@ -13,8 +13,9 @@ use quipu_storage::remote::read::RemoteLookup;
 use quipu_storage::remote::segment::RemoteSegment;
 
 use crate::Replicas;
-use crate::read_completions::Looked;
+use crate::events::Looked;
 use crate::tiered::reads::{NOT_FOUND_YET, is_searching};
+use crate::waiting::offset_lookups::TimeSearch;
 
 /// A lookup by timestamp, for records below an offset.
 #[derive(Clone, Copy)]
@@ -25,18 +26,6 @@ pub struct Wanted {
     pub what: Lookup,
     /// The exclusive upper bound of the offsets to return.
     pub below: Offset,
-}
-
-/// A lookup that goes through the objects of a partition, and then through its local log.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct TimeSearch {
-    log: LogId,
-    what: Lookup,
-    below: Offset,
-    /// The end of the object that is being searched, or the start of the local log.
-    from: Offset,
-    is_local: bool,
-    best: Option<Found>,
 }
 
 /// Begins a lookup in a partition that is here, whether it is tiered or not.
@@ -145,7 +134,7 @@ fn candidate(tier: &RemoteLog, search: &TimeSearch) -> Option<RemoteSegment> {
 
 impl Replicas {
     /// Begins a search by time for another part, which gets the result from [`Replicas::looked`].
-    pub fn search_by_time(
+    pub(crate) fn search_by_time(
         &mut self,
         metadata: &Metadata,
         step: &mut StepContext,

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use quipu_base::caller::ReplyTo;
-use quipu_protocol::ids::{ConnId, LeaderEpoch, LogId, LookupId};
+use quipu_protocol::ids::{ConnId, LeaderEpoch, LogId, LookupId, Offset};
+use quipu_storage::ops::{Found, Lookup};
 
-use crate::tiered::time_search::TimeSearch;
 use crate::waiting::delayed_answers::AnswerPart;
 
 /// The lookups under way.
@@ -49,4 +49,16 @@ impl OffsetLookups {
     pub(crate) fn end(&mut self, lookup: LookupId) -> Option<OffsetLookup> {
         self.under_way.remove(&lookup)
     }
+}
+
+/// A lookup that goes through the objects of a partition, and then through its local log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TimeSearch {
+    pub(crate) log: LogId,
+    pub(crate) what: Lookup,
+    pub(crate) below: Offset,
+    /// The end of the object that is being searched, or the start of the local log.
+    pub(crate) from: Offset,
+    pub(crate) is_local: bool,
+    pub(crate) best: Option<Found>,
 }

@@ -123,6 +123,7 @@ fn exhaustively_a_log_goes_only_once_all_replicas_confirm_its_committed_records(
                     |it: &Option<Confirmation>| it.is_some_and(|it| it.partition_epoch == EPOCH);
                 let is_decided = *is_settled && pair.iter().all(is_current);
                 let has_committed = pair[0].is_some_and(|leader| match leader.common_end {
+                    Some(end) if may_be_left_behind => end == case.offsets.end,
                     Some(end) => end >= case.high,
                     None => leader.start >= case.high && !may_be_left_behind,
                 });

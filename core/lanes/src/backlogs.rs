@@ -3,22 +3,23 @@
 use quipu_protocol::ids::{LaneId, LogDirId, WriteSequence};
 use quipu_protocol::time::Instant;
 
+use crate::lane::Lane;
 use crate::lanes::Lanes;
-use crate::lanes::lane::Lane;
-use crate::lanes::lane_order::Pause;
+use crate::order::Pause;
 
 /// The bytes that wait for the disks.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct QueuedBytes {
-    pub(crate) all: usize,
+pub struct QueuedBytes {
+    /// All of them.
+    pub all: usize,
     /// Those that came from leaders.
-    pub(crate) fetched: usize,
+    pub fetched: usize,
 }
 
-impl Lanes {
+impl<W: Copy> Lanes<W> {
     /// Takes the operations that are done out of the backlogs, whether they have succeeded or not.
     /// Returns when their round began.
-    pub(crate) fn end_round(
+    pub fn end_round(
         &mut self,
         now: Instant,
         lane: LaneId,
@@ -38,8 +39,10 @@ impl Lanes {
         began
     }
 
-    pub(crate) fn queued_bytes(&self) -> QueuedBytes {
-        let paused = |pause: &Pause| QueuedBytes { all: pause.bytes, fetched: pause.fetched_bytes };
+    /// Returns the bytes that wait for the disks, with those of a paused log.
+    pub fn queued_bytes(&self) -> QueuedBytes {
+        let paused =
+            |pause: &Pause<W>| QueuedBytes { all: pause.bytes, fetched: pause.fetched_bytes };
         let deferred = self.moving.as_ref().and_then(|moving| moving.pause.as_ref());
 
         self.lanes.iter().fold(deferred.map(paused).unwrap_or_default(), |sum, lane| QueuedBytes {
@@ -50,7 +53,7 @@ impl Lanes {
 
     /// Returns the bytes that in-sync replicas have fetched and that wait for the disks, now or just
     /// before the latest rounds ended.
-    pub(crate) fn recently_fetched_in_sync(&self) -> usize {
+    pub fn recently_fetched_in_sync(&self) -> usize {
         let of_lane = |id: LaneId| {
             let backlog = &self.lanes[id.0 as usize].fetched_in_sync;
             if self.speeds.has_recent_round(id) { backlog.recent_bytes() } else { backlog.bytes() }
@@ -60,12 +63,12 @@ impl Lanes {
     }
 
     /// Returns since when some lane has had operations and completed none.
-    pub(crate) fn busy_since(&self) -> Option<Instant> {
+    pub fn busy_since(&self) -> Option<Instant> {
         self.lanes.iter().filter_map(Lane::busy_since).min()
     }
 
     /// Returns the same for the lanes of one directory.
-    pub(crate) fn dir_busy_since(&self, dir: LogDirId) -> Option<Instant> {
+    pub fn dir_busy_since(&self, dir: LogDirId) -> Option<Instant> {
         self.layout.of_dir(dir).filter_map(|id| self.lanes[id.0 as usize].busy_since()).min()
     }
 }

@@ -13,20 +13,20 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::lanes::FIRST_LANE;
 use quipu_storage::ops::{StoreOp, Stored};
 
-use crate::lanes::lane::Completion;
-use crate::lanes::lane_order::Deferred;
+use crate::lane::Waiter;
 use crate::lanes::{Barrier, Lanes};
+use crate::order::{Coverage, Deferred};
 
-impl Lanes {
+impl<W: Copy> Lanes<W> {
     /// Advances the recovery points of all partitions.
-    pub(crate) fn checkpoint(&mut self, step: &mut StepContext, who: Completion) {
-        if self.defer(Deferred::Checkpoint(who)) {
+    pub fn checkpoint(&mut self, step: &mut StepContext, coverage: Coverage, who: W) {
+        if self.defer(Deferred::Checkpoint(coverage, who)) {
             return;
         }
 
         let is_needed = |lane: &LaneId| {
             *lane == FIRST_LANE
-                || matches!(who, Completion::StallTest)
+                || coverage == Coverage::All
                 || !self.lanes[lane.0 as usize].is_checkpointed()
         };
         let lanes = self.layout.record_lanes().filter(is_needed);
@@ -36,12 +36,7 @@ impl Lanes {
     }
 
     /// Has these logs tidied, each by its lane.
-    pub(crate) fn tidy(
-        &mut self,
-        step: &mut StepContext,
-        logs: Vec<LogId>,
-        who: Option<Completion>,
-    ) {
+    pub fn tidy(&mut self, step: &mut StepContext, logs: Vec<LogId>, who: Option<W>) {
         let mut by_lane: BTreeMap<LaneId, Vec<LogId>> = BTreeMap::from([(FIRST_LANE, Vec::new())]);
         for log in logs {
             by_lane.entry(self.of_log(log)).or_default().push(log);
@@ -64,15 +59,11 @@ impl Lanes {
 
     /// Sends the last checkpoint, that of an orderly shutdown. Another one after it would undo it:
     /// the next start would have to read the logs again.
-    pub(crate) fn close(&mut self, step: &mut StepContext, clean: bool) {
-        if self.defer(Deferred::Close { clean }) {
+    pub fn close(&mut self, step: &mut StepContext, clean: bool, who: W) {
+        if self.defer(Deferred::Close { clean, who }) {
             return;
         }
 
-        let who = match self.layout.has_metadata_lane {
-            true => Completion::RecordsClosed { clean },
-            false => Completion::Stop,
-        };
         let ops = self.layout.record_lanes().map(|lane| (lane, StoreOp::Checkpoint { clean }));
 
         self.barrier(step, ops.collect(), who);
@@ -80,21 +71,16 @@ impl Lanes {
     }
 
     /// Sends the last checkpoint to the metadata's lane, too.
-    pub(crate) fn close_metadata(&mut self, step: &mut StepContext, clean: bool) {
+    pub fn close_metadata(&mut self, step: &mut StepContext, clean: bool, who: W) {
         let mark = self.next_mark();
         let lane = self.get(self.layout.metadata());
 
         lane.send(step, mark, StoreOp::Checkpoint { clean });
-        lane.note_wait(Completion::Stop);
+        lane.note_wait(Waiter::Caller(who));
     }
 
     /// Sends an operation to each of these lanes that is online. The first lane is among them.
-    fn barrier(
-        &mut self,
-        step: &mut StepContext,
-        mut ops: Vec<(LaneId, StoreOp)>,
-        who: Completion,
-    ) {
+    fn barrier(&mut self, step: &mut StepContext, mut ops: Vec<(LaneId, StoreOp)>, who: W) {
         if self.closed {
             return;
         }
@@ -103,22 +89,26 @@ impl Lanes {
         // A start must know which recovery points have fallen behind the metadata's.
         let is_kept = !self.placements.has_unstored_failure();
         let first = WriteSequence(self.last.0 + 1);
-        self.barriers.insert(first, Barrier { who, missing: ops.len(), is_kept });
+        let is_checkpoint = ops.iter().any(|(_, op)| matches!(op, StoreOp::Checkpoint { .. }));
+        self.barriers.insert(first, Barrier { who, missing: ops.len(), is_checkpoint, is_kept });
 
         for (lane, op) in ops {
-            self.wait_in(step, lane, op, Completion::Barrier(first));
+            self.wait_in(step, lane, op, Waiter::Barrier(first));
         }
     }
 
     /// Notes the end of an operation that something waits for. Returns that, unless it waits for
     /// other lanes too, and whether all its checkpoints have advanced their recovery points.
-    pub(crate) fn wait_ended(
+    pub fn wait_ended(
         &mut self,
         step: &mut StepContext,
-        who: Completion,
+        waiter: Waiter<W>,
         is_kept: bool,
-    ) -> Option<(Completion, bool)> {
-        let Completion::Barrier(first) = who else { return Some((who, is_kept)) };
+    ) -> Option<(W, bool)> {
+        let first = match waiter {
+            Waiter::Caller(who) => return Some((who, is_kept)),
+            Waiter::Barrier(first) => first,
+        };
 
         let barrier = self.barriers.get_mut(&first).expect("a barrier ends with its last lane");
         barrier.missing -= 1;
@@ -127,8 +117,8 @@ impl Lanes {
             return None;
         }
 
-        let Barrier { who, is_kept, .. } = self.barriers.remove(&first)?;
-        if is_kept && !matches!(who, Completion::Tidied) {
+        let Barrier { who, is_checkpoint, is_kept, .. } = self.barriers.remove(&first)?;
+        if is_kept && is_checkpoint {
             self.checkpoint_metadata(step, first);
         }
         Some((who, is_kept))
@@ -150,11 +140,7 @@ impl Lanes {
     }
 
     /// Takes the log start offsets that the checkpoints of a round have made durable.
-    pub(crate) fn take_kept_starts(
-        &mut self,
-        lane: LaneId,
-        stored: &Stored,
-    ) -> Vec<(LogId, Offset)> {
+    pub fn take_kept_starts(&mut self, lane: LaneId, stored: &Stored) -> Vec<(LogId, Offset)> {
         let lane = self.get(lane);
         lane.take_checkpoint(stored)
             .map(|checkpoint| lane.take_starts(checkpoint))
@@ -162,29 +148,29 @@ impl Lanes {
     }
 
     /// Notes that the metadata log has records that are not applied yet.
-    pub(crate) fn metadata_appended(&mut self) {
+    pub fn metadata_appended(&mut self) {
         self.metadata_applied_after = None;
     }
 
     /// Notes that the whole metadata log is applied.
-    pub(crate) fn metadata_applied(&mut self) {
+    pub fn metadata_applied(&mut self) {
         self.metadata_applied_after.get_or_insert(self.last);
     }
 
     /// Returns true once if a checkpoint has left out metadata that is applied by now.
-    pub(crate) fn take_owed_checkpoint(&mut self) -> bool {
+    pub fn take_owed_checkpoint(&mut self) -> bool {
         self.metadata_applied_after.is_some() && std::mem::take(&mut self.owes_metadata_checkpoint)
     }
 
     /// Stops watching the log that was moving, and sends what has waited for it.
-    pub(crate) fn end_move(&mut self, step: &mut StepContext) {
+    pub fn end_move(&mut self, step: &mut StepContext) {
         let Some(moving) = self.moving.take() else { return };
 
         for deferred in moving.pause.into_iter().flat_map(|pause| pause.deferred) {
             match deferred {
                 Deferred::Order(order) => self.order(step, moving.log, order),
-                Deferred::Checkpoint(who) => self.checkpoint(step, who),
-                Deferred::Close { clean } => self.close(step, clean),
+                Deferred::Checkpoint(coverage, who) => self.checkpoint(step, coverage, who),
+                Deferred::Close { clean, who } => self.close(step, clean, who),
             }
         }
     }

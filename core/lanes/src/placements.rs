@@ -13,14 +13,14 @@ use quipu_protocol::time::Instant;
 use quipu_storage::lanes::METADATA_DIR;
 use quipu_storage::placement::{Placement, PlacementChanges};
 
-use crate::lanes::lane::Append;
+use crate::lane::Append;
 
 /// The delay before a write that found the disk full is retried, in milliseconds.
 const RETRY_MS: i64 = 1_000;
 
 /// The placements of all logs. A broker with one directory has none.
 #[derive(Debug)]
-pub(crate) struct Placements {
+pub struct Placements {
     all: BTreeMap<LogId, Placement>,
     /// The number of logs in each directory.
     counts: Vec<usize>,
@@ -35,7 +35,8 @@ pub(crate) struct Placements {
 }
 
 impl Placements {
-    pub(crate) fn new(dirs: u32) -> Placements {
+    /// Creates the placements for so many directories.
+    pub fn new(dirs: u32) -> Placements {
         Placements {
             all: BTreeMap::new(),
             counts: vec![0; dirs as usize],
@@ -47,7 +48,7 @@ impl Placements {
     }
 
     /// Adds the placements that a start has found.
-    pub(crate) fn found(
+    pub fn found(
         &mut self,
         stored: BTreeMap<LogId, Placement>,
         unplaced: BTreeMap<LogId, LogDirId>,
@@ -58,32 +59,36 @@ impl Placements {
         unplaced.into_iter().for_each(|(log, dir)| self.add(log, dir));
     }
 
+    /// Returns the directory of a log.
     #[inline]
-    pub(crate) fn dir_of(&self, log: LogId) -> LogDirId {
+    pub fn dir_of(&self, log: LogId) -> LogDirId {
         self.get(log).map_or(METADATA_DIR, |placement| placement.dir)
     }
 
+    /// Returns the placement of a log, if it has one.
     #[inline]
-    pub(crate) fn get(&self, log: LogId) -> Option<Placement> {
+    pub fn get(&self, log: LogId) -> Option<Placement> {
         self.all.get(&log).copied()
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (LogId, Placement)> {
+    /// Returns all placements, in order.
+    pub fn iter(&self) -> impl Iterator<Item = (LogId, Placement)> {
         self.all.iter().map(|(log, placement)| (*log, *placement))
     }
 
     /// Returns the number of logs in a directory.
-    pub(crate) fn count(&self, dir: LogDirId) -> usize {
+    pub fn count(&self, dir: LogDirId) -> usize {
         self.counts[dir.0 as usize]
     }
 
     /// Places a new log.
-    pub(crate) fn add(&mut self, log: LogId, dir: LogDirId) {
+    pub fn add(&mut self, log: LogId, dir: LogDirId) {
         self.set(log, Placement::at(dir));
         self.new.insert(log, None);
     }
 
-    pub(crate) fn set(&mut self, log: LogId, placement: Placement) {
+    /// Changes the placement of a log.
+    pub fn set(&mut self, log: LogId, placement: Placement) {
         if let Some(before) = self.all.insert(log, placement) {
             self.counts[before.dir.0 as usize] -= 1;
         }
@@ -93,7 +98,7 @@ impl Placements {
     }
 
     /// Forgets a removed log. Returns where it was.
-    pub(crate) fn remove(&mut self, log: LogId) -> Option<Placement> {
+    pub fn remove(&mut self, log: LogId) -> Option<Placement> {
         let before = self.all.remove(&log)?;
 
         self.counts[before.dir.0 as usize] -= 1;
@@ -103,7 +108,7 @@ impl Placements {
     }
 
     /// Notes that a directory takes no more checkpoints.
-    pub(crate) fn dir_failed(&mut self, dir: LogDirId) {
+    pub fn dir_failed(&mut self, dir: LogDirId) {
         self.unsent.failed.push(dir);
     }
 
@@ -112,12 +117,12 @@ impl Placements {
     }
 
     /// Returns whether the current placement of a log is on disk.
-    pub(crate) fn is_stored(&self, log: LogId) -> bool {
+    pub fn is_stored(&self, log: LogId) -> bool {
         self.unstored().all(|changes| !changes.logs.contains_key(&log))
     }
 
     /// Returns whether no write is under way or will be retried.
-    pub(crate) fn is_idle(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         self.writing.is_none() && self.retry_at.is_none()
     }
 
@@ -127,7 +132,7 @@ impl Placements {
 
     /// Keeps a completed append if its log has no stored placement. Returns whether it does.
     #[inline]
-    pub(crate) fn holds_back(&mut self, append: Append) -> bool {
+    pub fn holds_back(&mut self, append: Append) -> bool {
         self.new.get_mut(&append.log).map(|held| *held = Some(append)).is_some()
     }
 
@@ -138,7 +143,7 @@ impl Placements {
 
     /// Takes the changes to write, if it is time for that.
     #[inline]
-    pub(crate) fn begin_write(&mut self, now: Instant) -> Option<PlacementChanges> {
+    pub fn begin_write(&mut self, now: Instant) -> Option<PlacementChanges> {
         let has_changes = !self.unsent.logs.is_empty() || !self.unsent.failed.is_empty();
         if !has_changes || self.writing.is_some() || self.retry_at.is_some_and(|at| now < at) {
             return None;
@@ -148,7 +153,7 @@ impl Placements {
     }
 
     /// Ends a write. Returns the appends that count from now on.
-    pub(crate) fn written(&mut self) -> Vec<Append> {
+    pub fn written(&mut self) -> Vec<Append> {
         self.retry_at = None;
 
         let written = self.writing.take().unwrap_or_default().logs.into_keys();
@@ -157,7 +162,7 @@ impl Placements {
     }
 
     /// Ends a write that has found the disk full. Returns whether the one before had succeeded.
-    pub(crate) fn write_failed(&mut self, now: Instant) -> bool {
+    pub fn write_failed(&mut self, now: Instant) -> bool {
         let PlacementChanges { logs, failed } = self.writing.take().unwrap_or_default();
         for (log, placement) in logs {
             self.unsent.logs.entry(log).or_insert(placement);
@@ -168,7 +173,7 @@ impl Placements {
     }
 
     /// Returns when a write is retried.
-    pub(crate) fn next(&self) -> Option<Instant> {
+    pub fn next(&self) -> Option<Instant> {
         self.retry_at.filter(|_| self.writing.is_none())
     }
 }

@@ -11,42 +11,45 @@ use quipu_storage::placement::{FoundLogDir, FoundLogDirs, LogDirState};
 
 /// The log directories. The first one has the metadata, and is online while the broker lives.
 #[derive(Debug)]
-pub(crate) struct LogDirs {
+pub struct LogDirs {
     all: Vec<LogDir>,
     /// The files that a start has found of logs in other directories, until it has removed them.
-    pub(crate) duplicates: Vec<(LogId, LogDirId)>,
+    pub duplicates: Vec<(LogId, LogDirId)>,
     /// Those of them that an operator may have put there.
-    pub(crate) unrecorded: BTreeSet<(LogId, LogDirId)>,
+    pub unrecorded: BTreeSet<(LogId, LogDirId)>,
     /// The directories that were requested for replicas which this broker does not have yet, by
     /// topic and partition. A restart forgets them.
-    pub(crate) preferred: BTreeMap<(String, i32), LogDirId>,
+    pub preferred: BTreeMap<(String, i32), LogDirId>,
     /// When the further directories are checked next.
-    pub(crate) check_at: Option<Instant>,
+    pub check_at: Option<Instant>,
     /// When to measure the space again. `None` while all have enough.
-    pub(crate) measure_at: Option<Instant>,
+    pub measure_at: Option<Instant>,
 }
 
 /// A log directory.
 #[derive(Debug)]
-pub(crate) struct LogDir {
+pub struct LogDir {
     /// The path, as it is configured.
-    pub(crate) path: String,
+    pub path: String,
     /// The directory id, as `--replaced-log-dir` takes it.
-    pub(crate) id: String,
-    pub(crate) state: LogDirState,
-    /// The free and the total bytes of its volume.
-    pub(crate) free: u64,
-    pub(crate) total: u64,
-    pub(crate) was_low: bool,
+    pub id: String,
+    /// Whether it can be used.
+    pub state: LogDirState,
+    /// The free bytes of its volume.
+    pub free: u64,
+    /// The total bytes of its volume.
+    pub total: u64,
+    /// Whether the last measurement has found less than the reserve.
+    pub was_low: bool,
     /// Whether its budget has refused a write since the last measurement.
-    pub(crate) has_refused: bool,
+    pub has_refused: bool,
     /// For how long the checks have found that only this directory hangs.
-    pub(crate) hung_for: Duration,
+    pub hung_for: Duration,
 }
 
 impl LogDirs {
     /// Returns the directories that a start has found.
-    pub(crate) fn new(config: &BrokerConfig, found: &Recovered) -> LogDirs {
+    pub fn new(config: &BrokerConfig, found: &Recovered) -> LogDirs {
         let only = [FoundLogDir {
             path: String::new(),
             id: String::new(),
@@ -72,38 +75,43 @@ impl LogDirs {
         }
     }
 
-    pub(crate) fn are_several(&self) -> bool {
+    /// Returns whether there is more than one.
+    pub fn are_several(&self) -> bool {
         self.all.len() > 1
     }
 
-    pub(crate) fn get(&self, dir: LogDirId) -> &LogDir {
+    /// Returns a directory.
+    pub fn get(&self, dir: LogDirId) -> &LogDir {
         &self.all[dir.0 as usize]
     }
 
-    pub(crate) fn get_mut(&mut self, dir: LogDirId) -> &mut LogDir {
+    /// Returns a directory, to change it.
+    pub fn get_mut(&mut self, dir: LogDirId) -> &mut LogDir {
         &mut self.all[dir.0 as usize]
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (LogDirId, &LogDir)> {
+    /// Returns all directories, in order.
+    pub fn iter(&self) -> impl Iterator<Item = (LogDirId, &LogDir)> {
         (0..).map(LogDirId).zip(&self.all)
     }
 
-    pub(crate) fn online(&self) -> impl Iterator<Item = (LogDirId, &LogDir)> {
+    /// Returns those that can be used.
+    pub fn online(&self) -> impl Iterator<Item = (LogDirId, &LogDir)> {
         self.iter().filter(|(_, dir)| dir.is_online())
     }
 
     /// Returns the online directory with the least free space.
-    pub(crate) fn fullest(&self) -> &LogDir {
+    pub fn fullest(&self) -> &LogDir {
         self.online().map(|(_, dir)| dir).min_by_key(|dir| dir.free).unwrap_or(&self.all[0])
     }
 
     /// Returns one sentence for each directory that is offline, with the remedy.
-    pub(crate) fn offline_reports(&self) -> Vec<String> {
+    pub fn offline_reports(&self) -> Vec<String> {
         self.all.iter().filter_map(LogDir::offline_report).collect()
     }
 
     /// Returns the next deadline.
-    pub(crate) fn next(&self) -> Option<Instant> {
+    pub fn next(&self) -> Option<Instant> {
         self.check_at.into_iter().chain(self.measure_at).min()
     }
 }
@@ -124,17 +132,18 @@ impl LogDir {
         }
     }
 
-    pub(crate) fn is_online(&self) -> bool {
+    /// Returns whether it can be used.
+    pub fn is_online(&self) -> bool {
         matches!(self.state, LogDirState::Online)
     }
 
     /// Returns whether less space is free than the reserve.
-    pub(crate) fn is_low(&self, config: &BrokerConfig) -> bool {
+    pub fn is_low(&self, config: &BrokerConfig) -> bool {
         self.free < config.disk_reserve_bytes
     }
 
     /// Returns why its logs cannot be served, if they cannot.
-    pub(crate) fn outage(&self) -> Option<String> {
+    pub fn outage(&self) -> Option<String> {
         let path = &self.path;
         match &self.state {
             LogDirState::Online => None,
@@ -145,7 +154,8 @@ impl LogDir {
         }
     }
 
-    pub(crate) fn offline_report(&self) -> Option<String> {
+    /// Returns the cause and the remedy, if it waits for a repair.
+    pub fn offline_report(&self) -> Option<String> {
         let outage = self.outage().filter(|_| self.state != LogDirState::Replaced)?;
 
         Some(format!(

@@ -2,22 +2,19 @@
 
 use std::collections::VecDeque;
 
-use quipu_metadata::quorum::WriteId;
 use quipu_protocol::ids::{LaneId, LogId, Offset, WriteSequence};
 use quipu_protocol::time::Instant;
 use quipu_step::interface::Effect;
 use quipu_step::step_context::StepContext;
 use quipu_storage::ops::{StoreOp, Stored};
 
-use crate::waiting::delayed_answers::AnswerId;
-
 /// The number of operations for which an idle lane keeps room. A follower that catches up has many
 /// more.
 const KEPT_OPERATIONS: usize = 512;
 
 /// The operations under way in one lane, in order.
-#[derive(Debug, Default)]
-pub(crate) struct Lane {
+#[derive(Debug)]
+pub struct Lane<W> {
     id: LaneId,
     /// The last operation that was sent.
     sent: WriteSequence,
@@ -26,7 +23,7 @@ pub(crate) struct Lane {
     /// Since when the lane has had operations and completed none.
     busy_since: Option<Instant>,
     appends: VecDeque<Append>,
-    waits: VecDeque<(WriteSequence, Completion)>,
+    waits: VecDeque<(WriteSequence, Waiter<W>)>,
     /// The log start offsets that no checkpoint has stored yet.
     trims: VecDeque<(WriteSequence, LogId, Offset)>,
     checkpoints: VecDeque<WriteSequence>,
@@ -40,62 +37,43 @@ pub(crate) struct Lane {
 
 /// An append, restart or truncation of a log that is under way.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Append {
+pub struct Append {
     mark: WriteSequence,
-    pub(crate) log: LogId,
+    /// The log.
+    pub log: LogId,
     /// The log end offset after the operation.
-    pub(crate) end: Offset,
+    pub end: Offset,
     /// How often the log had been truncated: an append from before a truncation says nothing about
     /// the log after it.
-    pub(crate) truncations: u64,
+    pub truncations: u64,
 }
 
 /// What waits for an operation that is not an append.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Completion {
-    /// An answer that waits for the checkpoint that stores the log start offsets.
-    Answer(AnswerId),
-    /// The clean checkpoint of an orderly shutdown.
-    Stop,
-    /// The same checkpoint in the lanes of the partitions, if the metadata's lane has to follow.
-    RecordsClosed { clean: bool },
-    /// One of several lanes that something waits for. The mark is that of the first operation.
+pub enum Waiter<W> {
+    /// The caller that has sent it.
+    Caller(W),
+    /// One of several lanes that a caller waits for. The mark is that of the first operation.
     Barrier(WriteSequence),
-    /// The checkpoint that tests a stalled disk.
-    StallTest,
-    /// The directories of some logs.
-    Placements,
-    /// The move with this number, which copies a log to another directory.
-    Move(u64),
-    /// Nothing: only the end of the operation matters.
-    Nothing,
-    /// A checkpoint that continues with other logs.
-    Tidied,
-    /// A checkpoint that advances the recovery point.
-    Moved,
-    /// A checkpoint that stores the start offsets of followed logs, so that their leaders learn
-    /// them.
-    Starts,
-    /// The election state of the quorum.
-    Election(WriteId),
-    /// A snapshot of the metadata of a cluster.
-    Snapshot,
-    /// The checkpoint that a snapshot from the quorum's leader must follow.
-    BeforeSnapshot,
-    /// A new id of the data directory.
-    Directory,
-    /// The compaction that has written the segment.
-    Replaced,
-    /// The compaction whose new segments the checkpoint stores.
-    CompactionSaved,
-    /// A follower that has copied this log anew, and may then join the ISR.
-    CopyFinished(LogId),
 }
 
-impl Lane {
+impl<W> Lane<W> {
     /// Creates a lane. The start may have found no room for the recovery point of its partitions.
-    pub(crate) fn new(id: LaneId, has_records: bool) -> Lane {
-        Lane { id, has_changes: has_records, ..Lane::default() }
+    pub(crate) fn new(id: LaneId, has_records: bool) -> Lane<W> {
+        Lane {
+            id,
+            sent: WriteSequence::default(),
+            has_changes: has_records,
+            busy_since: None,
+            appends: VecDeque::new(),
+            waits: VecDeque::new(),
+            trims: VecDeque::new(),
+            checkpoints: VecDeque::new(),
+            queued: Backlog::default(),
+            fetched: Backlog::default(),
+            fetched_in_sync: Backlog::default(),
+            is_offline: false,
+        }
     }
 
     pub(crate) fn send(&mut self, step: &mut StepContext, mark: WriteSequence, op: StoreOp) {
@@ -129,7 +107,7 @@ impl Lane {
     }
 
     /// Takes the lane offline. Returns what has waited for its operations.
-    pub(crate) fn take_offline(&mut self) -> impl Iterator<Item = Completion> + use<> {
+    pub(crate) fn take_offline(&mut self) -> impl Iterator<Item = Waiter<W>> + use<W> {
         let offline = Lane { is_offline: true, ..Lane::new(self.id, false) };
 
         std::mem::replace(self, offline).waits.into_iter().map(|(_, who)| who)
@@ -162,7 +140,7 @@ impl Lane {
     }
 
     /// Notes what waits for the operation that was sent last.
-    pub(crate) fn note_wait(&mut self, who: Completion) {
+    pub fn note_wait(&mut self, who: Waiter<W>) {
         if !self.is_offline {
             self.waits.push_back((self.sent, who));
         }
@@ -222,7 +200,7 @@ impl Lane {
     }
 
     /// Returns whether `done` is the last operation that was sent.
-    pub(crate) fn is_idle(&self, done: WriteSequence) -> bool {
+    pub fn is_idle(&self, done: WriteSequence) -> bool {
         self.sent == done
     }
 
@@ -230,13 +208,14 @@ impl Lane {
         !self.trims.is_empty()
     }
 
-    pub(crate) fn forget(&mut self, log: LogId) {
+    /// Forgets the appends and trims of a log.
+    pub fn forget(&mut self, log: LogId) {
         self.appends.retain(|append| append.log != log);
         self.trims.retain(|(_, of, _)| *of != log);
     }
 
     /// Takes the next append that is completed.
-    pub(crate) fn next_append(&mut self, done: WriteSequence) -> Option<Append> {
+    pub fn next_append(&mut self, done: WriteSequence) -> Option<Append> {
         if self.appends.is_empty() {
             self.appends.shrink_to(KEPT_OPERATIONS);
         }
@@ -244,7 +223,7 @@ impl Lane {
     }
 
     /// Takes the next item that waited for a completed operation.
-    pub(crate) fn next_wait(&mut self, done: WriteSequence) -> Option<Completion> {
+    pub fn next_wait(&mut self, done: WriteSequence) -> Option<Waiter<W>> {
         self.waits.pop_front_if(|(mark, _)| *mark <= done).map(|(_, who)| who)
     }
 }

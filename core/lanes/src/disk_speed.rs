@@ -23,19 +23,19 @@ const TELLING_PART: usize = 64;
 /// The bytes that the disk has recently stored in [`ROUND_TIME`]. All methods take the size of the
 /// largest round.
 #[derive(Debug, Default)]
-pub(crate) struct DiskSpeed {
+pub struct DiskSpeed {
     round_bytes: Option<usize>,
 }
 
 impl DiskSpeed {
     /// Returns the most bytes for the next round.
-    pub(crate) fn round_bytes(&self, largest: usize) -> usize {
+    pub fn round_bytes(&self, largest: usize) -> usize {
         self.round_bytes.unwrap_or(largest.div_ceil(2))
     }
 
     /// Lowers a limit of queued bytes in proportion, if the disk stores less than half of the
     /// largest round in time.
-    pub(crate) fn scale(&self, limit: usize, largest: usize) -> usize {
+    pub fn scale(&self, limit: usize, largest: usize) -> usize {
         match 2 * self.round_bytes(largest) {
             two_rounds if two_rounds >= largest => limit,
             two_rounds => (limit as u128 * two_rounds as u128).div_ceil(largest as u128) as usize,
@@ -60,7 +60,7 @@ impl DiskSpeed {
 
 /// The speed of each log directory, from the rounds of all its lanes.
 #[derive(Debug)]
-pub(crate) struct LaneSpeeds {
+pub struct LaneSpeeds {
     layout: LaneLayout,
     dirs: Vec<DiskSpeed>,
     /// The directory whose speed sets the limits.
@@ -126,7 +126,7 @@ impl LaneSpeeds {
     }
 
     /// Returns the speed of the slowest disk that is being written.
-    pub(crate) fn slowest(&self) -> &DiskSpeed {
+    pub fn slowest(&self) -> &DiskSpeed {
         &self.dirs[self.slowest.0 as usize]
     }
 

@@ -1,18 +1,25 @@
 //! Tests of the order between lanes.
 
-use quipu_protocol::ids::{BrokerId, TopicId};
+use quipu_protocol::ids::{BrokerId, LaneId, LogId, Offset, TopicId, WriteSequence};
 use quipu_protocol::time::{Instant, Now, Timestamp};
 use quipu_step::interface::Effect;
-use quipu_step::step_context::Outbox;
-use quipu_storage::ops::Stored;
+use quipu_step::step_context::{Outbox, StepContext};
+use quipu_storage::lanes::{FIRST_LANE, LaneLayout};
+use quipu_storage::ops::{StoreOp, Stored};
 
-use super::*;
-use crate::lanes::lane_order::Pause;
+use crate::lanes::Lanes;
+use crate::order::{Coverage, MovingLog};
 
 const NOW: Now = Now { mono: Instant(0), wall: Timestamp(0) };
 const TWO_AND_METADATA: LaneLayout =
     LaneLayout { dirs: 1, lanes_per_dir: 2, has_metadata_lane: true };
 const METADATA_LANE: LaneId = LaneId(2);
+
+#[derive(Clone, Copy, Debug)]
+enum Caller {
+    Moved,
+    Stop,
+}
 
 /// The effects of all steps of a test.
 struct Steps {
@@ -27,7 +34,7 @@ impl Steps {
 }
 
 /// Runs a test with new lanes.
-fn with_lanes(layout: LaneLayout, test: impl FnOnce(&mut Lanes, &mut Steps)) {
+fn with_lanes(layout: LaneLayout, test: impl FnOnce(&mut Lanes<Caller>, &mut Steps)) {
     test(
         &mut Lanes::new(layout),
         &mut Steps { outbox: Outbox::new(BrokerId(1), 0), effects: Vec::new() },
@@ -39,17 +46,17 @@ fn log(partition: i32) -> LogId {
     LogId { topic: TopicId([2; 16]), partition }
 }
 
-fn truncate(lanes: &mut Lanes, steps: &mut Steps, log: LogId) {
+fn truncate(lanes: &mut Lanes<Caller>, steps: &mut Steps, log: LogId) {
     lanes.append(&mut steps.next(), StoreOp::Truncate { log, to: Offset(9) }, Offset(9), 0);
 }
 
 /// Completes all operations of a lane. Returns what has stopped waiting, and its result.
 fn complete(
-    lanes: &mut Lanes,
+    lanes: &mut Lanes<Caller>,
     steps: &mut Steps,
     lane: LaneId,
     kept: bool,
-) -> Vec<(Completion, bool)> {
+) -> Vec<(Caller, bool)> {
     let done = lanes.last;
     lanes.end_round(NOW.mono, lane, done, 1 << 20);
     lanes.take_kept_starts(lane, &Stored { done, kept, ..Stored::default() });
@@ -72,7 +79,7 @@ fn checkpointed(steps: &mut Steps) -> Vec<u32> {
 }
 
 /// Completes the lanes of the partitions. Returns whether the metadata's lane gets a checkpoint.
-fn reaches_metadata(lanes: &mut Lanes, steps: &mut Steps, kept: bool) -> bool {
+fn reaches_metadata(lanes: &mut Lanes<Caller>, steps: &mut Steps, kept: bool) -> bool {
     complete(lanes, steps, LaneId(0), true);
     complete(lanes, steps, LaneId(1), kept);
 
@@ -95,31 +102,28 @@ fn completion_for_a_removed_log_does_not_count_for_its_successor() {
 #[test]
 fn checkpoint_after_the_clean_one_is_never_reported_as_completed() {
     with_lanes(LaneLayout::SINGLE, |lanes, steps| {
-        lanes.close(&mut steps.next(), true);
-        lanes.checkpoint(&mut steps.next(), Completion::Moved);
+        lanes.close(&mut steps.next(), true, Caller::Stop);
+        lanes.checkpoint(&mut steps.next(), Coverage::Changed, Caller::Moved);
         truncate(lanes, steps, LogId::METADATA);
 
         assert_eq!(steps.effects.len(), 2);
-        assert!(matches!(complete(lanes, steps, FIRST_LANE, true)[..], [(Completion::Stop, true)]));
+        assert!(matches!(complete(lanes, steps, FIRST_LANE, true)[..], [(Caller::Stop, true)]));
     });
 }
 
 #[test]
 fn checkpoint_waits_for_the_lanes_with_changes() {
     with_lanes(TWO_AND_METADATA, |lanes, steps| {
-        lanes.checkpoint(&mut steps.next(), Completion::Moved);
+        lanes.checkpoint(&mut steps.next(), Coverage::Changed, Caller::Moved);
         assert_eq!(checkpointed(steps), [0, 1]);
         assert!(complete(lanes, steps, LaneId(1), false).is_empty());
-        assert!(matches!(
-            complete(lanes, steps, LaneId(0), true)[..],
-            [(Completion::Moved, false)]
-        ));
+        assert!(matches!(complete(lanes, steps, LaneId(0), true)[..], [(Caller::Moved, false)]));
 
-        lanes.checkpoint(&mut steps.next(), Completion::Moved);
+        lanes.checkpoint(&mut steps.next(), Coverage::Changed, Caller::Moved);
         assert_eq!(checkpointed(steps), [0, 1], "the second lane has found the disk full");
         complete(lanes, steps, LaneId(1), true);
 
-        lanes.checkpoint(&mut steps.next(), Completion::Moved);
+        lanes.checkpoint(&mut steps.next(), Coverage::Changed, Caller::Moved);
         assert_eq!(checkpointed(steps), [0]);
     });
 }
@@ -129,7 +133,7 @@ fn checkpoint_covers_no_metadata_that_is_newer_than_its_records() {
     with_lanes(TWO_AND_METADATA, |lanes, steps| {
         let mut check = |changes_meanwhile: bool, kept: bool| {
             truncate(lanes, steps, log(1));
-            lanes.checkpoint(&mut steps.next(), Completion::Nothing);
+            lanes.checkpoint(&mut steps.next(), Coverage::Changed, Caller::Moved);
             if changes_meanwhile {
                 truncate(lanes, steps, LogId::METADATA);
             }
@@ -148,16 +152,16 @@ fn checkpoint_covers_no_metadata_that_was_applied_after_it_began() {
     with_lanes(TWO_AND_METADATA, |lanes, steps| {
         truncate(lanes, steps, LogId::METADATA);
         lanes.metadata_appended();
-        lanes.checkpoint(&mut steps.next(), Completion::Nothing);
+        lanes.checkpoint(&mut steps.next(), Coverage::Changed, Caller::Moved);
         assert!(!reaches_metadata(lanes, steps, true), "it is not committed");
         assert!(!lanes.take_owed_checkpoint());
 
-        lanes.checkpoint(&mut steps.next(), Completion::Nothing);
+        lanes.checkpoint(&mut steps.next(), Coverage::Changed, Caller::Moved);
         lanes.metadata_applied();
         assert!(!reaches_metadata(lanes, steps, true), "records may have arrived in between");
         assert!(lanes.take_owed_checkpoint());
 
-        lanes.checkpoint(&mut steps.next(), Completion::Nothing);
+        lanes.checkpoint(&mut steps.next(), Coverage::Changed, Caller::Moved);
         assert!(reaches_metadata(lanes, steps, true));
         assert!(!lanes.take_owed_checkpoint());
     });
@@ -166,11 +170,10 @@ fn checkpoint_covers_no_metadata_that_was_applied_after_it_began() {
 #[test]
 fn paused_log_holds_back_its_operations_and_all_checkpoints() {
     with_lanes(TWO_AND_METADATA, |lanes, steps| {
-        let pause = Some(Pause::default());
-        lanes.moving = Some(MovingLog { log: log(1), rewound_to: None, pause });
+        lanes.moving.insert(MovingLog::new(log(1))).pause();
 
         truncate(lanes, steps, log(1));
-        lanes.checkpoint(&mut steps.next(), Completion::Moved);
+        lanes.checkpoint(&mut steps.next(), Coverage::Changed, Caller::Moved);
         truncate(lanes, steps, log(0));
         assert!(matches!(steps.effects[..], [Effect::Store { lane: LaneId(0), .. }]));
 
