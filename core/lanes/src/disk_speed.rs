@@ -20,7 +20,7 @@ const SMALLEST_PART: usize = 16;
 /// lowers no limit.
 const TELLING_PART: usize = 64;
 
-/// The bytes that the disk has recently stored in [`ROUND_TIME`]. All methods take the size of the
+/// The bytes that the disk has recently stored in `ROUND_TIME`. All methods take the size of the
 /// largest round.
 #[derive(Debug, Default)]
 pub struct DiskSpeed {

@@ -1,5 +1,5 @@
 //! Disk errors: on a full disk a log loses its last appends, a damaged log goes offline, and any
-//! other error stops the broker.
+//! other error stops the broker. Failures that may pass are counted in `failing_logs.rs`.
 
 use std::time::Duration;
 
