@@ -1,7 +1,7 @@
 //! The machine's end of its disks: the log directories, and the lanes that execute operations in order.
 //!
-//! It knows no replica, topic or role. Whoever waits for an operation is a value of the caller's own
-//! type, which comes back when the operation has ended.
+//! It knows no replica or role. A caller that waits for an operation passes a value of its own type,
+//! and gets it back when the operation has ended.
 
 #![forbid(unsafe_code)]
 

@@ -38,8 +38,7 @@ impl Replicas {
     }
 }
 
-/// Brings a partition in line with the metadata: creates it, and takes this broker's
-/// role in it.
+/// Brings a partition in line with the metadata: creates it, and takes this broker's role in it.
 fn settle_partition(
     metadata: &Metadata,
     replicas: &mut Replicas,

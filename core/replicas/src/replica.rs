@@ -1,4 +1,4 @@
-//! One replica of a partition: all that this broker knows about it. Closing the replica drops that.
+//! The state of one replica, of a partition or of the metadata log. Closing the replica drops it.
 
 use std::collections::BTreeSet;
 use std::fmt;

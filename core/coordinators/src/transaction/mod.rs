@@ -4,8 +4,8 @@
 //! A request handler decides records for `__transaction_state`, answers that wait until these
 //! records are committed, and markers for the partitions of a transaction that ends. State changes
 //! only when a record is applied. Soft state is lost when the coordinator changes: timers,
-//! where ongoing transactions begin, and which markers are confirmed. A new coordinator sends the markers of every transaction again that
-//! was ending.
+//! where ongoing transactions begin, and which markers are confirmed. A new coordinator sends the
+//! markers of every transaction again that was ending.
 //!
 //! What the caller of [`Transactions`] must do:
 //!

@@ -48,7 +48,8 @@ pub fn diverging_epoch(
 }
 
 /// Returns the end of the last records that two logs both have, or `None` if they have none in
-/// common. `one` has the [`epoch_ranges`] of the first. Logs that have the same epoch at an offset are equal up to it.
+/// common. `one` has the [`epoch_ranges`] of the first. Logs that have the same epoch at an offset
+/// are equal up to it.
 pub fn common_end(
     one: impl Iterator<Item = (LeaderEpoch, Range<Offset>)>,
     other: &Log,

@@ -114,7 +114,7 @@ pub fn elect_leaderless(view: &ControllerView<'_>, limit: usize) -> Vec<Metadata
 
 /// Clears eligible leader replicas after `min.insync.replicas` was lowered, because leaders commit
 /// without them from now on. `view` must have the new configs. Append the records in the same
-/// batch, after those that change the configs.
+/// batch, after those that change the configs. Also completes the cancellations that 1.0.0 has begun.
 pub fn settle_eligible(view: &ControllerView<'_>) -> Vec<MetadataRecord> {
     // A controller of 1.0.0 leaves a cancelled replica both added and removed, until it is checked.
     let is_cancelled = |it: &PartitionState| it.adding.iter().any(|b| it.removing.contains(b));

@@ -19,9 +19,7 @@ use quipu_storage::ops::{Found, Lookup};
 
 use crate::fetch::fetch_reads::READ_COMMITTED;
 use crate::replica::Replica;
-use crate::tiered::time_search::{
-    Wanted, {self},
-};
+use crate::tiered::time_search::{self, Wanted};
 use crate::waiting::completion;
 use crate::waiting::delayed_answers::AnswerPart;
 use crate::waiting::offset_lookups::OffsetLookup;

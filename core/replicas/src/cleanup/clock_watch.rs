@@ -1,4 +1,4 @@
-//! Tells each step of the machine about a step of the wall clock, and stores it.
+//! Reads the wall clock before each input, and stores the time that it has skipped.
 
 use bytes::Bytes;
 use quipu_metadata::Metadata;

@@ -17,7 +17,7 @@ use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::log_comparison::REPORTED_EPOCHS;
 use quipu_metadata::cluster::unassigned_logs::{
-    CONFIRMATION_LEVEL, Confirmation, Doubt, Evidence, Fate, Question, {self},
+    self, CONFIRMATION_LEVEL, Confirmation, Doubt, Evidence, Fate, Question,
 };
 use quipu_protocol::ids::{BrokerId, LogId, Offset, TopicId};
 use quipu_protocol::time::Instant;

@@ -17,9 +17,7 @@ use quipu_step::step_context::StepContext;
 
 use crate::Replicas;
 use crate::fetch::fetch_id::FetchId;
-use crate::fetch::fetch_reads::{
-    Plan, Reader, {self},
-};
+use crate::fetch::fetch_reads::{self, Plan, Reader};
 use crate::fetch::fetch_sessions::SessionId;
 use crate::fetch::parked_fetch_table::{Available, Parked};
 

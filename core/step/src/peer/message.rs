@@ -187,8 +187,8 @@ pub enum PeerMessage {
         /// The details.
         details: RequestDetails,
     },
-    /// Asks a replica of these partitions whether the sender, which is none any more, may remove
-    /// its logs. It has the sender's run, and the time of its clock.
+    /// A former replica asks an assigned one whether it may remove its logs of these partitions.
+    /// The message has the sender's run, and the time of its clock.
     MayRemove(Incarnation, Instant, Vec<Question>),
     /// The answer to the `MayRemove` of this run and time. It leaves out what is not confirmed yet.
     Confirmations(Incarnation, Instant, Vec<Confirmation>),

@@ -15,7 +15,7 @@ pub struct RequestDetails {
     /// With a verification: the leader's epoch, and the lowest offset that the transaction's records
     /// can have, in each partition.
     pub log_ends: Vec<(LogId, OffsetAndEpoch)>,
-    /// With markers: what that of each partition names, if the transaction is copied for a restore.
+    /// With markers: the link for each partition, if the transaction is copied for a restore.
     pub links: Vec<(LogId, CommitLink)>,
     /// With markers, if the logs of the coordinator and of the partitions may be from different
     /// times: those lowest offsets, as far as the decision has them.
